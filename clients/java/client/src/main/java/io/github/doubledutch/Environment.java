@@ -10,6 +10,7 @@ import java.io.IOException;
 import java.net.InetAddress;
 import java.net.UnknownHostException;
 import java.nio.file.NoSuchFileException;
+import java.nio.file.Path;
 import java.security.GeneralSecurityException;
 import java.security.KeyStore;
 import java.security.cert.X509Certificate;
@@ -131,8 +132,8 @@ final class Environment {
 
 	/** Reads the file that an environment variable names, now and whenever it changes. */
 	private <T> Supplier<T> reloaded(String variable, ReloadedFile.Parser<T> parser) {
-		String file = value(variable);
-		return read(variable + ": " + file, () -> new ReloadedFile<>(file, variables, clock, parser));
+		String file = Texts.unquote(value(variable));
+		return read(variable + ": " + file, () -> new ReloadedFile<>(Path.of(file), clock, parser));
 	}
 
 	/** Returns advice for a 401 response to a client whose API key comes from the environment. */

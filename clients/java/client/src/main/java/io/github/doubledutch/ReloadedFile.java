@@ -6,7 +6,6 @@ import java.io.IOException;
 import java.nio.file.Path;
 import java.security.GeneralSecurityException;
 import java.util.Arrays;
-import java.util.Map;
 import java.util.function.Supplier;
 
 /**
@@ -23,18 +22,16 @@ final class ReloadedFile<T> implements Supplier<T> {
 
 	private record Version<T>(byte[] content, T value) {}
 
-	private final String file;
-	private final Map<String, String> variables;
+	private final Path file;
 	private final Clock clock;
 	private final Parser<T> parser;
 	private volatile Version<T> current;
 	private volatile double readAt;
 
-	/** Reads the file for the first time. {@code variables} are expanded in its name. */
-	ReloadedFile(String file, Map<String, String> variables, Clock clock, Parser<T> parser)
+	/** Reads the file for the first time. */
+	ReloadedFile(Path file, Clock clock, Parser<T> parser)
 			throws IOException, GeneralSecurityException {
 		this.file = file;
-		this.variables = variables;
 		this.clock = clock;
 		this.parser = parser;
 		readAt = clock.now();
@@ -42,7 +39,7 @@ final class ReloadedFile<T> implements Supplier<T> {
 	}
 
 	private void read() throws IOException, GeneralSecurityException {
-		byte[] content = Files.read(file, variables);
+		byte[] content = Files.read(file);
 		if (current == null || !Arrays.equals(content, current.content)) {
 			current = new Version<>(content, parser.parse(content));
 		}
@@ -59,7 +56,7 @@ final class ReloadedFile<T> implements Supplier<T> {
 		readAt = clock.now();
 		try {
 			// A pipe can be read only once.
-			if (Path.of(Files.path(file, variables)).toFile().isFile()) read();
+			if (file.toFile().isFile()) read();
 		} catch (IOException | GeneralSecurityException | IllegalArgumentException e) {
 			ApiClient.LOG.log(System.Logger.Level.DEBUG,
 					"failed to reload " + file + "; keeping its previous content: " + e.getMessage());

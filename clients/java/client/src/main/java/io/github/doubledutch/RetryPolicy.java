@@ -27,10 +27,14 @@ record RetryPolicy(double retryTimeout, double tryTimeout, double maxBackoff, do
 		this(retryTimeout, tryTimeout, MAX_BACKOFF, 0, null, 0);
 	}
 
-	/** Returns the policy for a call that fails fast: all addresses share one try timeout. */
-	RetryPolicy sharingOneTimeout(double now) {
+	/** Returns the policy for a call that fails fast, as a try-lock does by default. */
+	static RetryPolicy failingFast(double tryTimeout, double now) {
 		WaitWindow noWait = new WaitWindow(now, now, false);
-		return new RetryPolicy(retryTimeout, tryTimeout, maxBackoff, 0, noWait, authRetryTimeout);
+		return new RetryPolicy(Double.POSITIVE_INFINITY, tryTimeout, MAX_BACKOFF, 0, noWait, 0);
+	}
+
+	RetryPolicy withRetryTimeout(double seconds) {
+		return new RetryPolicy(seconds, tryTimeout, maxBackoff, poll, window, authRetryTimeout);
 	}
 
 	/** Returns whether the server has accepted the operation, as it has a lease or a queued waiter. */

@@ -24,8 +24,7 @@ final class UsageReports {
 	}
 
 	/**
-	 * A missing {@code per} alone does not count, because an older server omits it for a rate limit
-	 * that an operator set. So a report for a mutex is accepted too.
+	 * A mutex does not count, so that a report stays harmless when an operator removes a rate limit.
 	 */
 	private static boolean isSemaphore(JsonObject lock) {
 		return lock.has("permits") || (lock.has("slots") && !lock.has("per"));

@@ -6,6 +6,11 @@ package io.github.doubledutch;
  * <p>The task is done when the work returns. Commit a database transaction inside it, and wait there
  * for a future or a {@code Mono}.
  *
+ * <p>If the claim is lost, the client interrupts the work's thread. The attempt is then no success,
+ * even if the work returns normally. Nor is it reported as failed, because a job that the work was
+ * waiting for may still be running: the claim expires, and the attempt counts as lost. Only a
+ * {@link NotDoneException} or a {@link LeaseLostException} from the work is reported at once.
+ *
  * @param <E> the exception that it may throw
  */
 @FunctionalInterface

@@ -53,7 +53,7 @@ class BurstShutdownTest {
 				.filter(resource -> resource instanceof Acquisition && !others.contains(resource))
 				.map(Acquisition.class::cast).findFirst().orElseThrow();
 		CompletableFuture<Void> shutdown = Background.start(() -> {
-			waiter.onShutdown(false);
+			waiter.onShutdown();
 			return null;
 		}, ignored -> {});
 		await("the shutdown polls", () -> crowded.lanes.size() == 2);
@@ -92,10 +92,10 @@ class BurstShutdownTest {
 	void cleanupOfAnUnsentReleaseBlocksUntilItsCallEnds() throws InterruptedException {
 		Unsent unsent = new Unsent(Routes.release("key"));
 		Thread.currentThread().interrupt();
-		assertThrows(InterruptedException.class, () -> unsent.onShutdown(false));
+		assertThrows(InterruptedException.class, () -> unsent.onShutdown());
 
 		unsent.close();
-		unsent.onShutdown(false);
+		unsent.onShutdown();
 	}
 
 	/** There are five. One ends in each second of the shutdown, until {@code ending} have. */

@@ -5,40 +5,45 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.lang.ref.WeakReference;
 import java.util.List;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
 import java.util.logging.Logger;
-import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 
 /** What happens to the leases of a client that is closed. */
 class CloseTest extends SharedServer {
 	private final DoubleDutch dd = connect();
 
-	private void collectGarbageUntilFree(String name) throws InterruptedException {
-		collectGarbageUntil(name + " is free", () -> !dd.show(name).held());
-	}
-
 	@Test
-	void onlyUnreferencedLeasesAreReleased() throws Exception {
+	void onlyUnreferencedLeasesAreLeftToExpire() throws Exception {
 		DoubleDutch open = connect();
 		open.lock("of an open client");
 		Lease referenced = dd.lock("referenced");
 		Lease inSession = dd.session().lock("referenced in a session");
 		dd.lock("with a listener").onLost(reason -> {});
-		dd.request("with its own key").key(DoubleDutch.newKey()).lock();
-		dd.lock("dropped");
-		dd.session().lock("dropped with its session");
+		List<WeakReference<Renewer>> dropped = List.of(
+				new WeakReference<>(dd.lock("dropped").renewer),
+				new WeakReference<>(dd.session().lock("dropped with its session").parent.renewer));
+
 		dd.close();
-		collectGarbageUntilFree("dropped");
-		collectGarbageUntilFree("dropped with its session");
-		assertEquals(List.of(), Stream.of("of an open client", "referenced", "referenced in a session", "with a listener",
-				"with its own key").filter(name -> !dd.show(name).held()).toList());
-		referenced.close();
-		inSession.close();
+
+		// Only a renewer that has stopped can be collected.
+		collectGarbageUntil("the renewals have ended", () -> dropped.stream().allMatch(renewer -> renewer.refersTo(null)));
+		List<String> names = List.of("of an open client", "referenced", "referenced in a session", "with a listener",
+				"dropped", "dropped with its session");
+		assertEquals(names, held(names));
+
+		// This releases only what a client still renews.
 		dd.releaseAll();
 		open.releaseAll();
+		assertEquals(List.of("dropped", "dropped with its session"), held(names));
+		assertFalse(referenced.isHeld() || inSession.isHeld());
+	}
+
+	private List<String> held(List<String> names) {
+		return names.stream().filter(name -> dd.show(name).held()).toList();
 	}
 
 	@Test

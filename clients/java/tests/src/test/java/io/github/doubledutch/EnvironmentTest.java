@@ -31,7 +31,7 @@ class EnvironmentTest {
 		Map<String, String> variables = Map.of("DOUBLEDUTCH_SERVER", "http://a:1, http://b:2", "DOUBLEDUTCH_API_KEY", "k\r\n");
 		assertEquals("DoubleDutch at http://a:1, http://b:2", DoubleDutch.builder().environment(variables).build().toString());
 		assertEquals("DoubleDutch at http://c:1, http://e:7333",
-				DoubleDutch.builder("c:1", "e").environment(variables).build().toString());
+				DoubleDutch.builder("http://c:1", "http://e:7333").environment(variables).build().toString());
 		assertEquals("DoubleDutch at http://127.0.0.1:7333", DoubleDutch.builder().environment(Map.of()).build().toString());
 		assertEquals("k", key(variables));
 		assertEquals("", DoubleDutch.builder().environment(variables).apiKey("").context().settings().apiKey().get());
@@ -44,8 +44,8 @@ class EnvironmentTest {
 				"s3cret");
 		assertEquals(List.of("s3cret", "s3cret", "s3cret", ""),
 				List.of(key(secret), key(secret, HERE), key(here, HERE), key(here, "http://locks.example")));
-		assertEquals("s3cret", key(here, "localhost:24011", "[::1]:24012"));
-		assertEquals(List.of("", ""), List.of(key(here, "localhost:24013"), key(here, "https://localhost:24011")));
+		assertEquals("s3cret", key(here, "http://localhost:24011", "http://[::1]:24012"));
+		assertEquals(List.of("", ""), List.of(key(here, "http://localhost:24013"), key(here, "https://localhost:24011")));
 		Map<String, String> run = Map.of("DOUBLEDUTCH_SERVER", "http://a", "DOUBLEDUTCH_SERVER_FROM_RUN", "1",
 				"DOUBLEDUTCH_API_KEY", "s3cret");
 		assertEquals("s3cret", key(run, HERE));
@@ -55,6 +55,18 @@ class EnvironmentTest {
 		assertEquals("DOUBLEDUTCH_API_KEY_FILE: /no/such/file: no such file", reason);
 		Map<String, String> both = Map.of("DOUBLEDUTCH_API_KEY", "a", "DOUBLEDUTCH_API_KEY_FILE", "b");
 		assertTrue(assertThrows(IllegalArgumentException.class, () -> key(both)).getMessage().contains("both set"));
+	}
+
+	@Test
+	void pathIsUnquotedButNotExpanded() throws Exception {
+		Path file = Files.writeString(directory.resolve("key"), "s3cret");
+		assertEquals("s3cret", key(Map.of("DOUBLEDUTCH_API_KEY_FILE", "\"" + file + "\"")));
+
+		for (String path : List.of("~/key", "$HOME/key")) {
+			Map<String, String> variables = Map.of("HOME", directory.toString(), "DOUBLEDUTCH_API_KEY_FILE", path);
+			String reason = assertThrows(IllegalArgumentException.class, () -> key(variables)).getMessage();
+			assertEquals("DOUBLEDUTCH_API_KEY_FILE: " + path + ": no such file", reason);
+		}
 	}
 
 	@Test

@@ -1,11 +1,13 @@
 package io.github.doubledutch;
 
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.io.PrintStream;
+import java.lang.reflect.Method;
 import java.net.URL;
 import java.net.URLClassLoader;
 import java.nio.charset.StandardCharsets;
@@ -72,7 +74,9 @@ class ManualTest extends SharedServer {
 		ByteArrayOutputStream output = new ByteArrayOutputStream();
 		try (URLClassLoader loader = new URLClassLoader(new URL[] {classes.toUri().toURL()})) {
 			System.setOut(new PrintStream(output, true, StandardCharsets.UTF_8));
-			loader.loadClass(name).getMethod("main", String[].class).invoke(null, (Object) new String[0]);
+			Method main = loader.loadClass(name).getMethod("main", String[].class);
+			// In a thread of its own, because an example's shutdown hook waits for that thread.
+			Caller.start(() -> assertDoesNotThrow(() -> main.invoke(null, (Object) new String[0]))).join();
 		} finally {
 			System.setOut(before);
 		}

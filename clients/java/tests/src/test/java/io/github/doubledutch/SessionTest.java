@@ -6,8 +6,10 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.time.Duration;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.Test;
 
@@ -134,6 +136,24 @@ class SessionTest extends SharedServer {
 				session.afterRenewal();
 				return session.unreleased.isEmpty();
 			});
+		}
+	}
+
+	@Test
+	void lostSessionLogsOneWarning() throws Exception {
+		try (CapturedLog log = new CapturedLog()) {
+			Session session = connect().session();
+			CountDownLatch told = new CountDownLatch(2);
+			session.lock("logged/a").onLost(reason -> told.countDown());
+			session.lock("logged/b").onLost(reason -> told.countDown());
+
+			session.lose(new Problem(404, "no_session", "logged once", "", Map.of()));
+			await(told);
+
+			// The warnings are logged in the background, so a later one marks their end.
+			connect().lock("logged/later").lose(new Problem(404, "not_held", "logged later", "", Map.of()));
+			await("both are logged", () -> !log.containing("logged later").isEmpty() && !log.containing("logged once").isEmpty());
+			assertEquals(List.of("the session is lost: logged once (no_session)"), log.containing("logged once"));
 		}
 	}
 }

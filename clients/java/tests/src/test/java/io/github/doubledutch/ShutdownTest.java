@@ -16,6 +16,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Future;
 import java.util.concurrent.locks.LockSupport;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -46,7 +47,7 @@ class ShutdownTest extends SharedServer {
 	}
 
 	@Test
-	void locksAndQueuePositionsExpireSoonAfterExit() throws Exception {
+	void exitEndsQueuePositionsButNoLease() throws Exception {
 		DoubleDutch dd = connect();
 		Map<String, Integer> exitCodes = Map.of("return", 0, "exit", 3, "signal", 143);
 		try (Lease wanted = dd.lock("wanted")) {
@@ -60,15 +61,18 @@ class ShutdownTest extends SharedServer {
 				assertEquals(exitCodes.get(exitMode), process.waitFor());
 				// Only this shutdown outlasts every poll that began before it.
 				if (exitMode.equals("signal")) assertNoUnlimitedWait("wanted");
-				assertTrue(dd.show("held " + exitMode).held(), "the lock must not be released while threads can still run");
-				try (Lease next = dd.tryLock("held " + exitMode, Duration.ofMinutes(1)).orElseThrow()) {
-					next.check();
-				}
+				assertKeepsItsTtl("held " + exitMode);
 				await("the waiter has left the queue", () -> dd.show("wanted").queueLength() == 0);
 			}
 			wanted.check();
 		}
 		assertFalse(dd.show("wanted").held());
+	}
+
+	/** Checks that a lease of ten minutes is neither released nor shortened. */
+	private static void assertKeepsItsTtl(String name) {
+		Duration left = server.holders(name).get(0).expiresIn();
+		assertTrue(left.toMinutes() >= 5, name + " expires in " + left);
 	}
 
 	/** A queue that becomes empty would not show this: the server also drops a waiter that has disconnected. */
@@ -116,15 +120,14 @@ class ShutdownTest extends SharedServer {
 		assertTrue(Long.parseLong(output.replace("rainingserved ", "")) < laterToken, "the later waiter was served first");
 	}
 
-	/** Holds a lock and waits for it too. Another hook delays the shutdown by the given milliseconds. */
-	static final class HolderAndWaiter {
-		private HolderAndWaiter() {}
+	/** Waits for a lock. Another hook delays the shutdown by the given milliseconds. */
+	static final class HaltedWaiter {
+		private HaltedWaiter() {}
 
 		public static void main(String[] arguments) throws Exception {
 			DoubleDutch dd = DoubleDutch.builder(arguments[0]).ttl(Duration.ofMinutes(10)).build();
 			// Loads the classes that the client's hook needs, for which a busy machine would lack the time.
-			dd.lock(arguments[1]).renew(Duration.ofMinutes(10));
-			ProcessHandle.current().children().count();
+			dd.lock("warm-up").closeAsync().join();
 			Runtime.getRuntime().addShutdownHook(new Thread(() -> LockSupport.parkNanos(1_000_000 * Long.parseLong(arguments[1]))));
 			dd.lock(arguments[1]);
 		}
@@ -134,10 +137,13 @@ class ShutdownTest extends SharedServer {
 	@ValueSource(strings = {"0", "2000"})
 	void lockDoesNotPassToAWaiterOfTheHaltedJvm(String delay) throws Exception {
 		DoubleDutch dd = connect();
-		Process process = run(HolderAndWaiter.class, delay);
+		Lease held = dd.lock(delay);
+		Process process = run(HaltedWaiter.class, delay);
 		await("the waiter is queued", () -> dd.show(delay).queueLength() > 0);
 		process.destroy();
 		process.waitFor();
+
+		held.closeLater(Duration.ofSeconds(3)); // after the shortened wait, and before the usual grace period
 		dd.tryLock(delay, Duration.ofMinutes(1)).orElseThrow().close();
 	}
 
@@ -152,7 +158,6 @@ class ShutdownTest extends SharedServer {
 				if (arguments[1].endsWith("S")) builder.shutdownTtl(Duration.parse(arguments[1]));
 				LockRequest request = builder.build().request("x");
 				if (arguments[1].equals("own key")) request.key(DoubleDutch.newKey());
-				builder.build().lock("notices the shutdown");
 				if (arguments[1].equals("crowd")) {
 					CountDownLatch waiting = new CountDownLatch(Acquisition.MAX_SHORTENED);
 					FakeNetwork silent = new FakeNetwork();
@@ -181,20 +186,23 @@ class ShutdownTest extends SharedServer {
 		assertEquals(want, Double.parseDouble(new String(output, StandardCharsets.UTF_8)));
 	}
 
-	/** Holds one lock, and exits while a child process runs. The child ends with its input. */
-	static final class Parent {
-		private Parent() {}
+	/** Exits as soon as it has started a release in the background. */
+	static final class Finished {
+		private Finished() {}
 
-		public static void main(String[] arguments) throws Exception {
-			DoubleDutch.connect(arguments[0]).request(arguments[1]).ttl(Duration.ofMinutes(10)).lock();
-			new ProcessBuilder("cat").start();
+		public static void main(String[] arguments) {
+			DoubleDutch dd = DoubleDutch.builder(arguments[0]).ttl(Duration.ofMinutes(10)).build();
+			dd.lock("warm-up").closeAsync().join();
+
+			dd.lock(arguments[1]).closeAsync();
+			System.exit(0);
 		}
 	}
 
 	@Test
-	void leaseKeepsItsTtlWhileAChildProcessRuns() throws Exception {
-		assertEquals(0, run(Parent.class, "parent").waitFor());
-		assertTrue(connect().tryLock("parent", Duration.ofSeconds(4)).isEmpty());
+	void exitSendsTheReleaseOfFinishedWork() throws Exception {
+		assertEquals(0, run(Finished.class, "finished").waitFor());
+		await("the lock is free", () -> server.holders("finished").isEmpty());
 	}
 
 	/** Closes its job in a shutdown hook, as Spring does. The job's work exits. */
@@ -225,9 +233,9 @@ class ShutdownTest extends SharedServer {
 		return ChildJvm.command(List.of(), application, server.url(), argument).start();
 	}
 
-	/** Uses a class loader of its own, because other tests leave leases behind. */
+	/** Uses a class loader of its own, because other tests leave waiters behind. */
 	@Test
-	void hookIsInstalledOnlyWhileALeaseIsHeld() throws Exception {
+	void hookIsInstalledOnlyWhileACallWaits() throws Exception {
 		URL[] classes = {DoubleDutch.class.getProtectionDomain().getCodeSource().getLocation()};
 		try (URLClassLoader loader = new URLClassLoader(classes, ClassLoader.getPlatformClassLoader())) {
 			Field field = loader.loadClass(ShutdownHook.class.getName()).getDeclaredField("THREAD");
@@ -235,12 +243,16 @@ class ShutdownTest extends SharedServer {
 			Thread hook = (Thread) field.get(null);
 			Class<?> type = loader.loadClass(DoubleDutch.class.getName());
 			try (var dd = (AutoCloseable) type.getMethod("connect", String[].class).invoke(null, (Object) new String[] {server.url()})) {
-				var lease = (AutoCloseable) type.getMethod("lock", String.class, String[].class)
-						.invoke(dd, "hook", new String[0]);
+				Lease held = connect().lock("hook");
+				var waiter = (Future<?>) type.getMethod("lockAsync", String.class).invoke(dd, "hook");
+				server.awaitWaiters("hook", 1);
 				assertThrows(IllegalArgumentException.class, () -> Runtime.getRuntime().addShutdownHook(hook),
 						"already installed");
-				lease.close();
+
+				held.close();
+				var lease = (AutoCloseable) resultOf(waiter);
 				assertFalse(Runtime.getRuntime().removeShutdownHook(hook));
+				lease.close();
 			}
 		}
 	}

@@ -1,15 +1,10 @@
 package io.github.doubledutch;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
-import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.github.doubledutch.wire.NetworkErrors;
-import io.github.doubledutch.wire.Reply;
 import java.time.Duration;
-import java.time.ZoneOffset;
-import java.util.Map;
+import java.util.Optional;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -18,57 +13,37 @@ import org.junit.jupiter.params.provider.CsvSource;
 class SlowResponseTest {
 	private final FakeNetwork network = new FakeNetwork();
 
-	/** Each server's host name selects its behaviour. */
+	private DoubleDutch threeServers() {
+		return network.client("http://a,http://b,http://c").build();
+	}
+
 	@ParameterizedTest
-	@CsvSource(delimiter = '|', textBlock = """
-			# servers                  | wait | retry timeout | share in the advice
-			silent:1,silent:2,silent:3 | 0    |               | 1
-			down,silent:1,silent:2     | 0    |               | 1.5
-			silent,down:1,down:2       | 0    |               | 1
-			silent                     | 0    |               |
-			down:1,down:2,silent       | 0    |               |
-			silent:1,silent:2,silent:3 | 1    |               |
-			silent:1,silent:2,silent:3 | 0    | 2             |
-			gone:1,gone:2,gone:3       | 0    |               |
-			reset:1,reset:2            | 0    |               |
-			leaderless:1,leaderless:2  | 0    |               |
-			""")
-	void errorNamesTheRetryTimeoutOnlyWhereItHelps(String servers, int wait, Integer retryTimeout, String share) {
-		network.server = (server, request) -> switch (server.host()) {
-			case "leaderless" -> FakeNetwork.problem(503, "unavailable", 1);
-			case "down" -> new Reply.Failed("connection refused", false, false);
-			case "reset" -> new Reply.Failed("connection reset", true, false);
-			case "gone" -> {
-				network.sleep(1);
-				yield NetworkErrors.timedOut(server, false);
-			}
-			default -> null;
-		};
-		DoubleDutch.Builder builder = network.client(servers);
-		if (retryTimeout != null) builder.retryTimeout(Duration.ofSeconds(retryTimeout));
+	@CsvSource({"0, 1.2", "0, 2.9", "1, 2.9"})
+	void everyAddressHasTheWholeTryTimeout(int wait, double responseTime) {
+		network.responseTime = responseTime;
+		network.server = (server, request) -> server.host().equals("c") ? FakeNetwork.problem(409, "held", 0) : null;
 
-		String message = assertThrows(UnavailableException.class,
-				() -> builder.build().tryLock("x", Duration.ofSeconds(wait))).getMessage();
-
-		if (share == null) {
-			assertFalse(message.contains("retryTimeout"), message);
-		} else {
-			assertTrue(message.endsWith("; each address had only " + share + " s to respond:"
-					+ " set retryTimeout on the client to give each the whole try timeout of 3 s"), message);
-		}
+		assertEquals(Optional.empty(), threeServers().tryLock("x", Duration.ofSeconds(wait)));
+		assertEquals(3, network.requests.size());
 	}
 
 	@Test
-	void tryTimeoutOfACronTaskStartsAgainAfterItsRead() {
-		network.responseTime = 2;
-		network.server = (server, request) -> FakeNetwork.json(200, 0, Map.of("name", "x", "status", "done"));
+	void retryOfAFailedAddressEndsAfterOneTryTimeout() {
+		network.server = (server, request) ->
+				network.requests.size() <= 3 ? FakeNetwork.problem(503, "unavailable", 2) : null;
 
-		Done done = network.client("a").build().task("x")
-				.cron("* * * * *", ZoneOffset.UTC)
-				.waitAtMost(Duration.ZERO)
-				.once(() -> {});
+		assertThrows(UnavailableException.class, () -> threeServers().tryLock("x"));
 
-		assertFalse(done.mine());
-		assertEquals(4, network.now());
+		assertEquals(3, network.now(), 0.05);
+	}
+
+	@Test
+	void jobStartsWithoutAnOutage() {
+		network.responseTime = 2.9;
+		network.server = (server, request) -> FakeNetwork.problem(403, "forbidden", 0);
+		TaskRequest job = threeServers().task("x").every(Duration.ofHours(1));
+
+		// After an outage, schedule would only log this.
+		assertThrows(RefusedException.class, () -> job.schedule(() -> {}).close());
 	}
 }

@@ -28,6 +28,16 @@ final class SteppedClock implements Clock {
 		}
 	}
 
+	/** Moves the clock ahead at once, as a pause of the JVM does. */
+	synchronized void jump(double seconds) {
+		now += seconds;
+		notifyAll();
+	}
+
+	synchronized boolean hasNoSleeper() {
+		return wakeTimes.isEmpty();
+	}
+
 	/** Lets this many threads run for some seconds, and returns when all of them sleep again. */
 	synchronized void advance(double seconds, int threads) throws InterruptedException {
 		double end = now + seconds;

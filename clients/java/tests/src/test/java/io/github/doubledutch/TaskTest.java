@@ -6,8 +6,6 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.github.doubledutch.ddtest.Call;
-import io.github.doubledutch.ddtest.Fault;
 import java.io.IOException;
 import java.time.Duration;
 import java.time.LocalDate;
@@ -94,18 +92,6 @@ class TaskTest extends SharedServer {
 	}
 
 	@Test
-	void firstRunLimitDoesNotApplyToRetries() throws Exception {
-		TaskRequest yearly = dd.task("first").cron("0 0 1 1 *", ZoneId.of("UTC"));
-		Fault fault = server.next(Call.CLAIM, "first").swallow(); // the client sees a new task, and retries its claim later
-		CompletableFuture<Done> second = yearly.onceAsync(Claim::attempt);
-		fault.await();
-		assertThrows(IllegalStateException.class, () -> dd.task("first").cron("0 0 1 1 *", ZoneId.of("UTC")).startWithin(Duration.ofDays(400)).once(() -> {
-			throw new IllegalStateException("no disk");
-		}));
-		assertEquals(2L, resultOf(second).result());
-	}
-
-	@Test
 	void scheduledTaskRunsOncePerPeriodAndSkipsOldRuns() {
 		TaskRequest hourly = dd.task("hourly").every(Duration.ofHours(1));
 		assertTrue(hourly.once(claim -> claim.slot().toString()).mine());
@@ -123,18 +109,28 @@ class TaskTest extends SharedServer {
 	}
 
 	@Test
-	void firstCronRunMayStartFifteenMinutesLate() {
-		assertTrue(firstCronRun("2030-01-01T02:15:00Z").mine());
-		assertTrue(firstCronRun("2030-01-01T02:15:01Z").leftOut().startsWith("not run: the run of "));
+	void onlyTheServerDecidesToSkipARun() {
+		FakeNetwork network = new FakeNetwork();
+		network.server = (server, sent) -> FakeNetwork.json(200, 0, Map.of(
+				"status", "claimed", "key", sent.body().get("key"), "attempt", 1, "ttl", 30, "expires_in", 30,
+				"since", "2030-01-01T09:00:00Z", "slot", Map.of("start", "2030-01-01T02:00:00Z")));
+
+		Done done = network.client("http://a").build().task("backup").cron("0 2 * * *", ZoneOffset.UTC).once(() -> {});
+
+		assertTrue(done.mine());
+		assertEquals(List.of("POST /v1/tasks/backup", "POST /v1/tasks/backup/complete"), network.routes());
 	}
 
-	private static Done firstCronRun(String claimedAt) {
+	@Test
+	void resultThatReadsLikeASkipIsAResult() {
 		FakeNetwork network = new FakeNetwork();
-		network.server = (server, sent) -> network.requests.size() == 1 ? FakeNetwork.problem(404, "no_task", 0)
-				: FakeNetwork.json(200, 0, Map.of("status", "claimed", "key", sent.body() == null ? "" : sent.body().get("key"),
-				"attempt", 1,
-						"ttl", 30, "expires_in", 30, "since", claimedAt, "slot", Map.of("start", "2030-01-01T02:00:00Z")));
-		return network.client("a").build().task("backup").cron("0 2 * * *", ZoneOffset.UTC).once(() -> {});
+		String text = "not run: the run of the mill";
+		network.server = (server, sent) -> FakeNetwork.json(200, 0, Map.of("name", "x", "status", "done", "result", text));
+
+		Done done = network.client("http://a").build().once("x", () -> {});
+
+		assertEquals(text, done.result());
+		assertEquals("", done.leftOut());
 	}
 
 	@Test

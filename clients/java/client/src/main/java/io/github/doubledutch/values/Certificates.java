@@ -1,11 +1,11 @@
 package io.github.doubledutch.values;
 
 import java.io.ByteArrayInputStream;
+import java.nio.charset.StandardCharsets;
 import java.security.cert.CertificateException;
 import java.security.cert.CertificateFactory;
 import java.security.cert.X509Certificate;
 import java.util.ArrayList;
-import java.util.Base64;
 import java.util.List;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -14,12 +14,11 @@ import java.util.regex.Pattern;
 public final class Certificates {
 	private Certificates() {}
 
+	/** Matches the PEM block of a certificate, even an incomplete one. */
 	private static final Pattern BLOCK = Pattern.compile(
-			"-----BEGIN ([A-Z0-9 ]+)-----(?:(.*?)-----END ([A-Z0-9 ]+)-----)?", Pattern.DOTALL);
+			"-----BEGIN [A-Z0-9 ]*CERTIFICATE-----[^-]*(?:-----END [A-Z0-9 ]+-----)?");
 
-	/**
-	 * Returns all certificates, in any text encoding. Fails if there is none or if one is invalid.
-	 */
+	/** Returns all certificates. Fails if there is none or if one is invalid. */
 	public static List<X509Certificate> read(byte[] file) {
 		// A DER certificate starts with an ASN.1 sequence whose length takes two bytes.
 		if (file.length > 1 && file[0] == 0x30 && (file[1] & 0xff) == 0x82) {
@@ -27,32 +26,26 @@ public final class Certificates {
 					+ " convert it with: openssl x509 -inform der -in FILE -out FILE.pem");
 		}
 
+		// Given the whole file, the JDK would fail on other blocks, such as a private key.
 		List<X509Certificate> found = new ArrayList<>();
 		for (Matcher block = BLOCK.matcher(Texts.decode(file)); block.find();) {
-			String kind = block.group(1);
-			if (!kind.equals(block.group(3))) {
-				throw new IllegalArgumentException("the file has an incomplete PEM block");
-			}
-			if (kind.equals("TRUSTED CERTIFICATE")) {
+			if (block.group().startsWith("-----BEGIN TRUSTED ")) {
 				throw new IllegalArgumentException("the file has an OpenSSL TRUSTED CERTIFICATE;"
 						+ " convert it with: openssl x509 -in FILE -out FILE.pem");
 			}
-			if (kind.equals("CERTIFICATE") || kind.equals("X509 CERTIFICATE")) {
-				found.add(parse(block.group(2), found.size() + 1));
-			}
+			found.add(parse(block.group(), found.size() + 1));
 		}
 
 		if (found.isEmpty()) throw new IllegalArgumentException("the file contains no PEM certificate");
 		return found;
 	}
 
-	private static X509Certificate parse(String base64, int number) {
+	private static X509Certificate parse(String block, int number) {
 		try {
-			byte[] der = Base64.getDecoder().decode(base64.replaceAll("\\s", ""));
 			return (X509Certificate) CertificateFactory.getInstance("X.509")
-					.generateCertificate(new ByteArrayInputStream(der));
-		} catch (CertificateException | IllegalArgumentException e) {
-			throw new IllegalArgumentException("certificate " + number + " is invalid", e);
+					.generateCertificate(new ByteArrayInputStream(block.getBytes(StandardCharsets.UTF_8)));
+		} catch (CertificateException e) {
+			throw new IllegalArgumentException("certificate " + number + " is not a valid PEM block", e);
 		}
 	}
 }

@@ -58,7 +58,8 @@ public final class Proxies extends ProxySelector {
 		try {
 			Matcher parts = parts(address);
 			String scheme = Objects.requireNonNullElse(parts.group("scheme"), "http://");
-			Endpoint proxy = Addresses.read(scheme + parts.group("host")).get(0);
+			String host = parts.group("host").replaceFirst("^:", "127.0.0.1:"); // as in ":3128"
+			Endpoint proxy = Addresses.read(scheme + host).get(0);
 			if (!proxy.secure()) return proxy;
 		} catch (IllegalArgumentException e) {
 			throw new IllegalArgumentException(variable(server)

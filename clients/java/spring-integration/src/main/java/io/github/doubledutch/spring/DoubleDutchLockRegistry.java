@@ -18,11 +18,14 @@ import org.springframework.integration.support.locks.RenewableLockRegistry;
  * healthy leader with the error "Held too long".
  *
  * <p>{@code unlock} throws a {@link io.github.doubledutch.LeaseLostException} if the lock was lost.
+ * Inside a transaction, an acquire that is not reentrant throws an {@link IllegalStateException}; see
+ * {@link #allowInTransaction}.
  */
 public final class DoubleDutchLockRegistry implements RenewableLockRegistry<DistributedLock> {
 	private final DoubleDutch dd;
 	private final String prefix;
 	private final Duration ttl;
+	private final boolean allowsTransaction;
 
 	/**
 	 * Creates a registry.
@@ -31,16 +34,36 @@ public final class DoubleDutchLockRegistry implements RenewableLockRegistry<Dist
 	 * @param ttl how long other clients wait if this process dies
 	 */
 	public DoubleDutchLockRegistry(DoubleDutch dd, String prefix, Duration ttl) {
+		this(dd, prefix, ttl, false);
+	}
+
+	private DoubleDutchLockRegistry(DoubleDutch dd, String prefix, Duration ttl,
+			boolean allowsTransaction) {
 		this.dd = dd;
 		this.prefix = prefix;
 		this.ttl = ttl;
+		this.allowsTransaction = allowsTransaction;
+	}
+
+	/**
+	 * Returns a registry of the same locks, which can be acquired inside a transaction. This registry
+	 * does not change. See {@link io.github.doubledutch.LockRequest#allowInTransaction} for when that
+	 * is safe.
+	 */
+	public DoubleDutchLockRegistry allowInTransaction() {
+		return new DoubleDutchLockRegistry(dd, prefix, ttl, true);
 	}
 
 	/** Returns the lock whose name is the prefix followed by {@code lockKey.toString()}. */
 	@Override
 	public DistributedLock obtain(Object lockKey) {
 		String name = name(lockKey);
-		return new Adapter(dd, name, dd.asLock(name, ttl));
+		return new Adapter(this, name, asLock(name, ttl));
+	}
+
+	private ClusterLock asLock(String name, Duration lockTtl) {
+		ClusterLock lock = dd.asLock(name, lockTtl);
+		return allowsTransaction ? lock.allowInTransaction() : lock;
 	}
 
 	private String name(Object lockKey) {
@@ -60,7 +83,7 @@ public final class DoubleDutchLockRegistry implements RenewableLockRegistry<Dist
 		dd.asLock(name(lockKey)).lease().renew(lockTtl);
 	}
 
-	private record Adapter(DoubleDutch dd, String name, ClusterLock delegate)
+	private record Adapter(DoubleDutchLockRegistry registry, String name, ClusterLock delegate)
 			implements DistributedLock {
 		@Override
 		public void lock() {
@@ -69,7 +92,7 @@ public final class DoubleDutchLockRegistry implements RenewableLockRegistry<Dist
 
 		@Override
 		public void lock(Duration lockTtl) {
-			dd.asLock(name, lockTtl).lock();
+			registry.asLock(name, lockTtl).lock();
 		}
 
 		@Override
@@ -89,7 +112,7 @@ public final class DoubleDutchLockRegistry implements RenewableLockRegistry<Dist
 
 		@Override
 		public boolean tryLock(Duration time, Duration lockTtl) throws InterruptedException {
-			return dd.asLock(name, lockTtl)
+			return registry.asLock(name, lockTtl)
 					.tryLock(TimeUnit.NANOSECONDS.convert(time), TimeUnit.NANOSECONDS);
 		}
 

@@ -1,6 +1,8 @@
 package io.github.doubledutch.values;
 
 import static java.util.stream.Collectors.toMap;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.github.doubledutch.Cases;
 import io.github.doubledutch.wire.JsonObject;
@@ -12,6 +14,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestFactory;
 
 /** Checks the parsers against the tables that all clients share. */
@@ -42,28 +45,38 @@ class SharedCasesTest {
 	}
 
 	@TestFactory
-	Stream<DynamicTest> paths() {
-		return check("paths.json", testCase -> Files.path(testCase.text("input"), Map.of("HOME", "/home/me")));
-	}
-
-	@TestFactory
 	Stream<DynamicTest> certificates() {
 		JsonObject table = Cases.table("certificates.json");
+		return Cases.check(table.objects("cases"), testCase -> certificatesIn(testCase.all(), table));
+	}
+
+	@Test
+	void irregularFileYieldsAllCertificatesOrAnError() {
+		JsonObject table = Cases.table("certificates.json");
+		for (Object file : (List<?>) table.all().get("irregular")) {
+			try {
+				assertEquals(List.of("one", "two"), certificatesIn(Map.of("file", file), table), file.toString());
+			} catch (IllegalArgumentException e) {
+				assertTrue(e.getMessage().endsWith("is not a valid PEM block"), e.getMessage());
+			}
+		}
+	}
+
+	/** Returns the names of the certificates in the file of a case. */
+	private static List<String> certificatesIn(Map<String, Object> testCase, JsonObject table) {
 		Map<String, String> digests = table.object("sha256").all().entrySet().stream()
 				.collect(toMap(e -> (String) e.getValue(), Map.Entry::getKey));
-		List<JsonObject> cases = table.objects("cases").stream().map(testCase -> {
-			Map<String, Object> filled = new HashMap<>(testCase.all());
-			filled.put("file", filled(testCase.text("file"), table));
-			return new JsonObject(filled);
-		}).toList();
-		return Cases.check(cases, testCase -> Certificates.read(Cases.encoded(testCase)).stream().map(certificate -> {
+		Map<String, Object> filled = new HashMap<>(testCase);
+		filled.put("file", filled((String) testCase.get("file"), table));
+
+		return Certificates.read(Cases.encoded(new JsonObject(filled))).stream().map(certificate -> {
 			try {
 				return digests.get(HexFormat.of()
 						.formatHex(MessageDigest.getInstance("SHA-256").digest(certificate.getEncoded())));
 			} catch (GeneralSecurityException e) {
 				throw new AssertionError(e);
 			}
-		}).toList());
+		}).toList();
 	}
 
 	private static String filled(String file, JsonObject table) {

@@ -1,0 +1,206 @@
+package io.github.doubledutch;
+
+import static io.github.doubledutch.SharedServer.await;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assertions.assertSame;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.github.doubledutch.wire.Reply;
+import io.github.doubledutch.wire.Request;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Semaphore;
+import java.util.function.Supplier;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+
+/** What happens to the work of a task, and to its claim, when that claim is lost. In virtual time. */
+@Timeout(60)
+class LostClaimTest {
+	private static final Reply RENEWED = FakeNetwork.json(200, 0, Map.of("expires_in", 30));
+	private static final Reply ENDED = FakeNetwork.problem(409, "not_claimant", 0);
+	private static final Reply UNREACHABLE = new Reply.Failed("connection refused", false, false);
+
+	private final FakeNetwork network = new FakeNetwork();
+	private final TaskRequest task = network.client("http://a").build().task("t");
+	private volatile Supplier<Reply> onRenewal = () -> ENDED;
+
+	@BeforeEach
+	void serve() {
+		network.server = (server, request) -> request.path().endsWith("/renew") ? onRenewal.get() : grant(request);
+	}
+
+	/** Returns a response that passes as a lease, a claim, a report and the advice that a job is due. */
+	private static Reply grant(Request request) {
+		return FakeNetwork.json(200, 0, Map.of("status", "claimed", "key", String.valueOf(request.body().get("key")),
+				"attempt", 1, "ttl", 30, "expires_in", 30, "due", true, "ask_in", 3600));
+	}
+
+	private long count(String action) {
+		return network.requests.stream().filter(request -> request.path().endsWith("/" + action)).count();
+	}
+
+	/** Makes the client lose the claim, and waits for the interrupt. */
+	private static void loseAndBlock(Claim claim) throws InterruptedException {
+		claim.lose(new Problem(409, "not_claimant", "forgotten", "", Map.of()));
+		new CountDownLatch(1).await();
+	}
+
+	/** Like {@link #loseAndBlock}, but returns with the interrupt status set. */
+	private static void loseAndSwallowTheInterrupt(Claim claim) {
+		assertThrows(InterruptedException.class, () -> loseAndBlock(claim));
+		Thread.currentThread().interrupt();
+	}
+
+	@Test
+	void interruptedWaitIsNotReported() {
+		LeaseLostException loss = assertThrows(LeaseLostException.class, () -> task.once(claim -> {
+			loseAndBlock(claim);
+			return null;
+		}));
+
+		assertInstanceOf(InterruptedException.class, loss.getSuppressed()[0]);
+		assertEquals(List.of("POST /v1/tasks/t"), network.routes());
+	}
+
+	@Test
+	void returnAfterTheInterruptIsNoSuccess() {
+		assertThrows(LeaseLostException.class, () -> task.once(claim -> {
+			loseAndSwallowTheInterrupt(claim);
+			return "half done";
+		}));
+
+		assertFalse(Thread.interrupted(), "the caller is still interrupted");
+		assertEquals(List.of("POST /v1/tasks/t"), network.routes());
+	}
+
+	@Test
+	void notDoneExceptionAfterTheInterruptIsReported() {
+		NotDoneException notDone = new NotDoneException("nothing was sent");
+
+		LeaseLostException loss = assertThrows(LeaseLostException.class, () -> task.once(claim -> {
+			loseAndSwallowTheInterrupt(claim);
+			throw notDone;
+		}));
+
+		assertSame(notDone, loss.getSuppressed()[0]);
+		assertEquals(1, count("fail"));
+	}
+
+	@Test
+	void failedCheckAfterTheInterruptIsReported() {
+		assertThrows(LeaseLostException.class, () -> task.once(claim -> {
+			loseAndSwallowTheInterrupt(claim);
+			claim.check();
+			return null;
+		}));
+
+		assertFalse(Thread.interrupted(), "the caller is still interrupted");
+		assertEquals(1, count("fail"));
+	}
+
+	@Test
+	void callersOwnInterruptIsKept() {
+		assertThrows(LeaseLostException.class, () -> task.once(claim -> {
+			Thread.currentThread().interrupt();
+			Semaphore heldOff = new Semaphore(0);
+			onRenewal = () -> {
+				heldOff.release(); // these renewals start after the guard's interrupt
+				return ENDED;
+			};
+			claim.renewer.lose(new LeaseLostException("not renewed in time", null));
+			// An uninterruptible wait would clear the interrupt status meanwhile, and hide it from the guard.
+			while (!heldOff.tryAcquire()) Thread.yield();
+			return null;
+		}));
+
+		assertTrue(Thread.interrupted());
+	}
+
+	@Test
+	void lossAfterTheWorkInterruptsNothing() throws Exception {
+		CompletableFuture<Claim> running = new CompletableFuture<>();
+		CountDownLatch told = new CountDownLatch(1);
+		network.server = (server, request) -> {
+			if (request.path().endsWith("/complete")) {
+				running.join().onLost(loss -> told.countDown());
+				running.join().renewer.lose(new LeaseLostException("not renewed in time", null));
+				await(told);
+			}
+			return grant(request);
+		};
+
+		assertTrue(task.once(running::complete).mine());
+
+		assertFalse(Thread.interrupted());
+		assertEquals(0, count("renew"));
+	}
+
+	@Test
+	void jobLogsInterruptedWorkAsAFailure() throws Exception {
+		SteppedClock clock = new SteppedClock();
+		try (CapturedLog log = new CapturedLog(); DoubleDutch dd = network.client("http://a").clock(clock).build()) {
+			dd.task("t").every(Duration.ofHours(1)).schedule(LostClaimTest::loseAndSwallowTheInterrupt);
+			clock.advance(0, 1);
+
+			assertEquals(1, log.containing("attempt 1 of job \"t\" has failed").size());
+			assertEquals(0, count("complete") + count("fail"));
+		}
+	}
+
+	@Test
+	void expiredClaimIsRenewedOnlyWhileItsWorkRuns() throws Exception {
+		SteppedClock clock = new SteppedClock();
+		onRenewal = () -> RENEWED;
+
+		assertThrows(LeaseLostException.class, () -> network.client("http://a").clock(clock).build().once("t", claim -> {
+			clock.jump(60);
+			assertThrows(InterruptedException.class, new CountDownLatch(1)::await);
+
+			clock.advance(25, 1);
+			assertEquals(3, count("renew"), "renewals at 0, 10 and 20 s");
+			assertThrows(LeaseLostException.class, claim::check);
+			return null;
+		}));
+
+		await("the renewals have ended", clock::hasNoSleeper);
+		assertEquals(3, count("renew"));
+	}
+
+	/** Returns the renewer of a lease that has expired at 30 s, and that nothing else renews. */
+	private Renewer expired(Duration maxHold) throws InterruptedException {
+		Lease lease = network.client("http://a").build().request("x").withoutRenewal().maxHold(maxHold).lock();
+		network.sleep(30);
+		return lease.renewer;
+	}
+
+	@Test
+	void renewalsOutlastAnOutageAndEndWithTheClaim() throws Exception {
+		Renewer renewer = expired(Duration.ofDays(1));
+		onRenewal = () -> {
+			if (network.now() < 300) return UNREACHABLE;
+			return network.now() < 400 ? RENEWED : ENDED;
+		};
+
+		renewer.holdOffRetry();
+
+		assertTrue(network.now() >= 400 && network.now() <= 410, "ended at " + network.now() + " s");
+	}
+
+	@Test
+	void renewalsEndAtTheMaximumHoldingTime() throws Exception {
+		Renewer renewer = expired(Duration.ofSeconds(55));
+		onRenewal = () -> RENEWED;
+
+		renewer.holdOffRetry();
+
+		assertEquals(3, count("renew"), "renewals at 30, 40 and 50 s");
+	}
+}
