@@ -1,4 +1,4 @@
-# Create the two Secrets that statefulset.yaml names (see docs/operate/kubernetes.md), then run
+# Create the three Secrets that statefulset.yaml names (see docs/operate/kubernetes.md), then run
 # "kubectl apply -k deploy/kubernetes".
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
@@ -13,5 +13,6 @@ components:
 #  - components/pod-services
 #  - components/join-only
 #  - components/restore
+#  - components/insecure
 images:
   - name: doubledutch # name and tag where your registry has it
