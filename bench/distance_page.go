@@ -9,7 +9,7 @@ import (
 const distanceFile = "distance.json"
 
 var distanceMarks = marks{
-	begin: "<!-- bench-distance: written by `make bench-distance` from here on -->",
+	begin: "<!-- bench-distance: written by `make bench SUITE=distance` from here on -->",
 	end:   "<!-- bench-distance: end -->",
 }
 

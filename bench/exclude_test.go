@@ -15,7 +15,7 @@ import (
 // benchmark uses it. Systems that are not installed are skipped.
 func TestLocksExclude(t *testing.T) {
 	if testing.Short() {
-		t.Skip("it builds etcd and starts every system: make bench-test")
+		t.Skip("it builds etcd and starts every system: go test -C bench ./...")
 	}
 	// Some servers run as another user, who cannot enter t.TempDir.
 	shared, err := os.MkdirTemp("", "doubledutch-bench")

@@ -9,7 +9,7 @@ import (
 const languagesFile = "clients.json"
 
 var languageMarks = marks{
-	begin: "<!-- bench-clients: written by `make bench-clients` from here on -->",
+	begin: "<!-- bench-clients: written by `make bench SUITE=clients` from here on -->",
 	end:   "<!-- bench-clients: end -->",
 }
 

@@ -44,7 +44,7 @@ func main() {
 	flag.BoolVar(&o.scale, "scale", false, "measure one node with many locks, waiters and sessions")
 	flag.BoolVar(&o.clients, "clients", false, "compare the Python, TypeScript and Java clients with their languages' etcd and Redis libraries")
 	flag.BoolVar(&o.distance, "distance", false, "compare with etcd when the nodes are far apart")
-	flag.BoolVar(&o.memory, "memory", false, "find the server limits that fit 256MiB, 1GiB and 2GiB of memory; -only selects among these sizes")
+	flag.BoolVar(&o.memory, "memory", false, "check that the default server limits fit 256MiB, 1GiB and 2GiB of memory; -only selects among these sizes")
 	flag.IntVar(&o.waiters, "waiters", 0, "used by -memory to start a subprocess with this many waiters")
 	flag.IntVar(&o.most, "most", 1_000_000, "with -scale, the largest size to measure")
 	flag.Parse()
@@ -62,7 +62,7 @@ func main() {
 	case o.distance:
 		mode = compareDistances
 	case o.memory:
-		mode = fitMemory
+		mode = checkMemory
 	case o.waiters > 0:
 		mode = keepWaiting
 	case o.beside != "":

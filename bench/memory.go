@@ -2,26 +2,28 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"strings"
 	"time"
 )
 
-// memoryLimits are the server limits that a node with a given amount of memory should survive.
-type memoryLimits struct {
-	name        string // of the amount, for -only
-	memory      int    // in MiB
-	taskMemory  int    // in MiB
-	locks       int
-	connections int
+// A nodeSize is an amount of memory in which a node should survive its default server limits.
+type nodeSize struct {
+	name    string // for -only
+	memory  int    // in MiB
+	maxPeak int    // in MiB; from 1 GiB up, it leaves a tenth for the kernel's socket buffers
 }
 
-// memoryEstimates are the limits that are tried first.
-var memoryEstimates = []memoryLimits{
-	{name: "256MiB", memory: 256, taskMemory: 85, locks: 20_000, connections: 500},
-	{name: "1GiB", memory: 1024, taskMemory: 340, locks: 150_000, connections: 5_000},
-	{name: "2GiB", memory: 2048, taskMemory: 680, locks: 300_000, connections: 10_000},
+var nodeSizes = []nodeSize{
+	{name: "256MiB", memory: 256, maxPeak: 256},
+	{name: "1GiB", memory: 1024, maxPeak: 921},
+	{name: "2GiB", memory: 2048, maxPeak: 1843},
+}
+
+// serverLimits are the limits that a server logs when it starts to serve.
+type serverLimits struct {
+	TaskMemory  int `json:"max_task_memory"`
+	Locks       int `json:"max_locks"`
+	Connections int `json:"max_connections"`
 }
 
 // resultSizes are the sizes of the task results, one for each run. Large results fill a node
@@ -30,31 +32,15 @@ var resultSizes = []int{largestResult, 0}
 
 const (
 	largestResult    = 16 << 10
-	maxHalvings      = 2
 	memoryRunTimeout = time.Hour
 )
 
-func (l memoryLimits) halved() memoryLimits {
-	l.taskMemory /= 2
-	l.locks /= 2
-	l.connections /= 2
-	return l
-}
-
-func (l memoryLimits) flags() []string {
-	return []string{
-		fmt.Sprintf("--max-task-memory=%dMiB", l.taskMemory),
-		fmt.Sprint("--max-locks=", l.locks),
-		fmt.Sprint("--max-connections=", l.connections),
-	}
-}
-
-// fitMemory finds and prints the limits for each selected amount of memory.
-func fitMemory(ctx context.Context, o *options) error {
-	var selected []memoryLimits
-	for _, estimate := range memoryEstimates {
-		if wanted(estimate.name, o.only) {
-			selected = append(selected, estimate)
+// checkMemory prints the peaks for each selected size, and fails at the first that is too high.
+func checkMemory(ctx context.Context, o *options) error {
+	var selected []nodeSize
+	for _, size := range nodeSizes {
+		if wanted(size.name, o.only) {
+			selected = append(selected, size)
 		}
 	}
 	if len(selected) == 0 {
@@ -68,47 +54,21 @@ func fitMemory(ctx context.Context, o *options) error {
 			return err
 		}
 
-		for _, estimate := range selected {
-			if err := halveUntilFit(ctx, used, estimate); err != nil {
-				return err
+		for _, size := range selected {
+			for _, resultSize := range resultSizes {
+				fmt.Printf("Peak resident memory of one process with %s, and results of %d bytes:\n", size.name, resultSize)
+				if err := runMemoryWorkload(ctx, used, size, resultSize); err != nil {
+					return err
+				}
 			}
 		}
 		return nil
 	})
 }
 
-func halveUntilFit(ctx context.Context, used *memoryCluster, limits memoryLimits) error {
-	for range 1 + maxHalvings {
-		fmt.Printf("%s with %s\n", limits.name, strings.Join(limits.flags(), " "))
-		err := tryLimits(ctx, used, limits)
-		if err == nil {
-			fmt.Printf("These limits fit %s.\n\n", limits.name)
-			return nil
-		}
-		if !errors.Is(err, errOutOfMemory) {
-			return err
-		}
-		limits = limits.halved()
-	}
-
-	fmt.Printf("%s is too small.\n\n", limits.name)
-	return nil
-}
-
-// tryLimits returns errOutOfMemory if the limits do not fit.
-func tryLimits(ctx context.Context, used *memoryCluster, limits memoryLimits) error {
-	for _, resultSize := range resultSizes {
-		fmt.Printf("  Peak resident memory of one process, with results of %d bytes:\n", resultSize)
-		if err := runMemoryWorkload(ctx, used, limits, resultSize); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // runMemoryWorkload takes a copy of the used cluster through all steps, and prints the peak of each.
 // Like the kernel, it ends the run as soon as a process exceeds its memory.
-func runMemoryWorkload(ctx context.Context, used *memoryCluster, limits memoryLimits, resultSize int) error {
+func runMemoryWorkload(ctx context.Context, used *memoryCluster, size nodeSize, resultSize int) error {
 	ctx, cancel := context.WithTimeout(ctx, memoryRunTimeout)
 	defer cancel()
 	machine, err := newHost(used.host.shared)
@@ -117,7 +77,7 @@ func runMemoryWorkload(ctx context.Context, used *memoryCluster, limits memoryLi
 	}
 	defer machine.stop()
 
-	cluster := &memoryCluster{host: machine, limits: limits, resultSize: resultSize}
+	cluster := &memoryCluster{host: machine, size: size, resultSize: resultSize}
 	if err := cluster.copyFrom(used); err != nil {
 		return err
 	}
@@ -136,11 +96,14 @@ func runMemoryWorkload(ctx context.Context, used *memoryCluster, limits memoryLi
 		{"restore", cluster.restore},
 	} {
 		begun := time.Now()
-		peak, err := cluster.meter.measure(ctx, limits.memory, step.run)
-		fmt.Printf("    %-20s %5d MiB %8s\n", step.name, peak, time.Since(begun).Round(time.Second))
+		peak, err := cluster.meter.measure(ctx, size.maxPeak, step.run)
+		fmt.Printf("  %-20s %5d MiB %8s\n", step.name, peak, time.Since(begun).Round(time.Second))
 		if err != nil {
 			return fmt.Errorf("%s: %w\n%s", step.name, err, machine.tail())
 		}
 	}
+
+	limits := cluster.limits
+	fmt.Printf("  The limits were %d MiB of tasks, %d locks and %d connections.\n\n", limits.TaskMemory>>20, limits.Locks, limits.Connections)
 	return nil
 }

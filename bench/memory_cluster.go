@@ -1,7 +1,9 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -18,11 +20,12 @@ const memoryNodes = 3
 // their context ends, so that a slow machine only lengthens a run.
 type memoryCluster struct {
 	host       *host
-	limits     memoryLimits
+	size       nodeSize
 	extraFlags []string
 	resultSize int
 	meter      peakMeter
 
+	limits  serverLimits // set by start
 	service service
 	certs   certificates
 	clients []string // the nodes' addresses for clients
@@ -40,8 +43,8 @@ func newUsedCluster(ctx context.Context, shared string) (*memoryCluster, error) 
 		return nil, err
 	}
 
-	largest := memoryEstimates[len(memoryEstimates)-1]
-	c := &memoryCluster{host: machine, limits: largest}
+	largest := nodeSizes[len(nodeSizes)-1]
+	c := &memoryCluster{host: machine, size: largest}
 	c.extraFlags = []string{"--snapshot-size=8MiB"} // so that the copies have little log to replay
 	defer c.killAll()
 	if err = c.start(ctx); err == nil {
@@ -81,8 +84,25 @@ func (c *memoryCluster) start(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := retry(ctx, c.readLimits); err != nil {
+		return err
+	}
 	_, err = c.leader(ctx)
 	return err
+}
+
+// readLimits reads the server limits from the log of the first node.
+func (c *memoryCluster) readLimits() error {
+	log, err := os.ReadFile(c.host.logs[0].Name())
+	if err != nil {
+		return err
+	}
+	for line := range bytes.Lines(log) {
+		if bytes.Contains(line, []byte(`"msg":"serving"`)) {
+			return json.Unmarshal(line, &c.limits)
+		}
+	}
+	return errors.New("the first node does not serve yet")
 }
 
 func (c *memoryCluster) dataDir(node int) string { return filepath.Join(c.host.dir, nodeName(node)) }
@@ -102,16 +122,16 @@ func (c *memoryCluster) memberFlags(node int) []string {
 // serve starts a server at the address of node.
 func (c *memoryCluster) serve(node int, flags ...string) (err error) {
 	args := []string{
-		"serve", "--quiet", "--log-level", "warn", "--hang-timeout", "5m",
+		"serve", "--quiet", "--log-format", "json", "--hang-timeout", "5m",
 		"--listen", c.clients[node], "--tls-cert", c.certs.cert(node), "--tls-key", c.certs.key(node),
 	}
-	c.nodes[node], err = c.startMeasured(slices.Concat(args, c.limits.flags(), c.extraFlags, flags)...)
+	c.nodes[node], err = c.startMeasured(slices.Concat(args, c.extraFlags, flags)...)
 	return err
 }
 
 // startMeasured starts a command with the GOMEMLIMIT that it would derive from a cgroup.
 func (c *memoryCluster) startMeasured(args ...string) (*exec.Cmd, error) {
-	goMemLimit := fmt.Sprintf("GOMEMLIMIT=%dMiB", c.limits.memory*88/100)
+	goMemLimit := fmt.Sprintf("GOMEMLIMIT=%dMiB", c.size.memory*88/100)
 	command := append([]string{"env", "GOGC=100", goMemLimit, c.host.doubledutch()}, args...)
 	if err := c.host.start("", command...); err != nil {
 		return nil, err

@@ -44,7 +44,7 @@ func (c *memoryCluster) atLeader(ctx context.Context, prefix string, count int, 
 	}
 
 	// Many connections fill the log entries, which saves time.
-	connections := min(c.limits.connections/2, 400)
+	connections := min(c.limits.Connections/2, 400)
 	return c.service.forEach(leader, connections, count, func(client *patientClient, i int) error {
 		err := work(client, numberedName(prefix, i), fmt.Sprintf("%s%028d", prefix, i))
 		if hasCode(err, "key_spent", "not_held", "not_claimant") {
@@ -87,13 +87,13 @@ func (c *memoryCluster) fillTasks(ctx context.Context) error {
 }
 
 func (c *memoryCluster) fillLocks(ctx context.Context) error {
-	return c.atLeader(ctx, "held", c.limits.locks, func(client *patientClient, name, lockKey string) error {
+	return c.atLeader(ctx, "held", c.limits.Locks, func(client *patientClient, name, lockKey string) error {
 		return client.post(ctx, "/v1/locks/"+name, lockKey, longTTL)
 	})
 }
 
 // waiters returns the number of waiters at each node.
-func (c *memoryCluster) waiters() int { return c.limits.connections - freeConnections }
+func (c *memoryCluster) waiters() int { return c.limits.Connections - freeConnections }
 
 // fillConnections gives each node its waiters, which all wait for one of the held locks.
 func (c *memoryCluster) fillConnections(ctx context.Context) error {
@@ -110,7 +110,7 @@ func (c *memoryCluster) fillConnections(ctx context.Context) error {
 			return err
 		}
 	}
-	return c.awaitMetric(ctx, 0, locksInUse, c.limits.locks)
+	return c.awaitMetric(ctx, 0, locksInUse, c.limits.Locks)
 }
 
 func (c *memoryCluster) backUp(ctx context.Context) error {
@@ -134,7 +134,7 @@ func (c *memoryCluster) restartFollower(ctx context.Context) error {
 	if err := c.serve(follower, c.memberFlags(follower)...); err != nil {
 		return err
 	}
-	return c.awaitMetric(ctx, follower, locksInUse, c.limits.locks)
+	return c.awaitMetric(ctx, follower, locksInUse, c.limits.Locks)
 }
 
 // installSnapshot freezes a follower until the leader no longer has the entries that it needs. The
@@ -212,5 +212,5 @@ func (c *memoryCluster) restore(ctx context.Context) error {
 	if err := c.serve(0, "--data-dir", restoredDir); err != nil {
 		return err
 	}
-	return c.awaitMetric(ctx, 0, locksInUse, c.limits.locks)
+	return c.awaitMetric(ctx, 0, locksInUse, c.limits.Locks)
 }

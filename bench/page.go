@@ -14,7 +14,7 @@ import (
 type marks struct{ begin, end string }
 
 var peerMarks = marks{
-	begin: "<!-- bench-peers: written by `make bench-peers` from here on -->",
+	begin: "<!-- bench-peers: written by `make bench SUITE=peers` from here on -->",
 	end:   "<!-- bench-peers: end -->",
 }
 

@@ -7,7 +7,7 @@ import (
 )
 
 var scaleMarks = marks{
-	begin: "<!-- bench-scale: written by `make bench-scale` from here on -->",
+	begin: "<!-- bench-scale: written by `make bench SUITE=scale` from here on -->",
 	end:   "<!-- bench-scale: end -->",
 }
 

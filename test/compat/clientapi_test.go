@@ -3,7 +3,6 @@
 package compat
 
 import (
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -23,9 +22,7 @@ func TestTypeScriptClientKeepsItsPublicAPI(t *testing.T) {
 	t.Parallel()
 	node := prereq.Tool(t, "node")
 	tools := filepath.Join(current.root, "clients/typescript")
-	if _, err := os.Stat(filepath.Join(tools, "node_modules/typescript")); err != nil {
-		mustRun(t, tools, "npm", "ci", "--ignore-scripts", "--loglevel=error")
-	}
+	installNodeModules(t, current.root)
 	requireSuperset(t, 9000, func(t *testing.T, tr tree) surface {
 		return surfaceOfLines(mustRun(t, ".", node, "testdata/typescript_api.mjs", tr.root, tools))
 	})

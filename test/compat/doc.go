@@ -1,10 +1,13 @@
-// Package compat checks that the current tree keeps the compatibility promise: applications written
-// against the previous release keep working. It exports that release from git history, compares
-// its public interfaces with the current ones, and runs its black-box tests against the current
-// server binary, first with its own client libraries and then with the current ones. It also
-// checks that each of the two servers opens the data directories that the other has written, and that
-// a cluster keeps all its state through a rolling upgrade and a rollback.
+// Package compat checks the current tree against the previous release, which it builds from git
+// history. Stored data must open whole, and a cluster must keep all its state through a rolling
+// upgrade and a rollback. Three more checks stand for the programs of that release's users:
 //
-// The tests are behind the build tag "compat". Run them with "make test-compat test-compat-full",
-// and the rolling upgrades with "make upgrade".
+//   - Its names still exist: routes, fields, flags, metrics and the libraries' APIs.
+//   - The examples of its manual run on the current server and libraries.
+//   - Its libraries pass their conformance scenarios with the current server.
+//
+// Those three accept a difference only if deliberateBreaks lists it with its step in the changelog.
+//
+// The tests are behind the build tag "compat". "make compat" runs the quick ones, and
+// "make compat FULL=1" runs all.
 package compat

@@ -4,9 +4,8 @@ package compat
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
-
-	"github.com/doubledutch-lock/doubledutch/test/support/releases"
 )
 
 func TestGoModulesHaveNoIncompatibleChanges(t *testing.T) {
@@ -17,9 +16,11 @@ func TestGoModulesHaveNoIncompatibleChanges(t *testing.T) {
 	for _, module := range []string{"client", "client/ddtest"} {
 		t.Run(module, func(t *testing.T) {
 			before, after := exportAPI(t, apidiff, previous, module), exportAPI(t, apidiff, current, module)
-			if report := mustRun(t, current.root, apidiff, "-m", "-incompatible", before, after); report != "" {
-				t.Errorf("incompatible changes since %s:\n%s", releases.Previous, report)
+			changes := differences{}
+			for line := range strings.Lines(mustRun(t, current.root, apidiff, "-m", "-incompatible", before, after)) {
+				changes[strings.TrimSpace(strings.TrimPrefix(line, "- "))] = ""
 			}
+			requireDeliberate(t, changes)
 		})
 	}
 }

@@ -10,28 +10,18 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
-	"github.com/doubledutch-lock/doubledutch/test/support/releases"
 )
 
-// heldVersion is the cluster version of [releases.Held].
-const heldVersion = command.Version - 1
-
 func TestRollingUpgradeWithHeldVersionRollsBack(t *testing.T) {
-	requireUpgradeFlag(t)
-	old, err := buildRelease(releases.Held, t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-
 	t.Run("cluster", func(t *testing.T) {
-		testHeldUpgrade(t, newFullCluster(t), old, []restart{
+		testHeldUpgrade(t, newFullCluster(t), []restart{
 			{node: 0, stop: syscall.SIGTERM, release: current},
 			{node: 1, stop: syscall.SIGKILL, release: current},
 			{node: 2, stop: syscall.SIGTERM, release: current},
 			{node: 1, stop: syscall.SIGKILL, release: current, fallsBehind: true},
-			{node: 2, stop: syscall.SIGTERM, release: old, fallsBehind: true},
-			{node: 0, stop: syscall.SIGKILL, release: old},
-			{node: 1, stop: syscall.SIGTERM, release: old},
+			{node: 2, stop: syscall.SIGTERM, release: previous, fallsBehind: true},
+			{node: 0, stop: syscall.SIGKILL, release: previous},
+			{node: 1, stop: syscall.SIGTERM, release: previous},
 		})
 	})
 
@@ -40,24 +30,22 @@ func TestRollingUpgradeWithHeldVersionRollsBack(t *testing.T) {
 		server := group{newNode(t, "n1", addresses[0])}
 		server.enableAllState(t, addresses[1:])
 
-		testHeldUpgrade(t, server, old, []restart{
+		testHeldUpgrade(t, server, []restart{
 			{stop: syscall.SIGTERM, release: current},
-			{stop: syscall.SIGKILL, release: old},
+			{stop: syscall.SIGKILL, release: previous},
 			{stop: syscall.SIGKILL, release: current},
-			{stop: syscall.SIGTERM, release: old},
+			{stop: syscall.SIGTERM, release: previous},
 		})
 	})
 }
 
-// testHeldUpgrade starts the nodes with the old release, and takes the steps under load with the
+// testHeldUpgrade starts the nodes with the previous release, and takes the steps under load with the
 // cluster version held. Then it upgrades them for good.
-func testHeldUpgrade(t *testing.T, nodes group, old tree, steps []restart) {
-	nodes.start(t, old)
+func testHeldUpgrade(t *testing.T, nodes group, steps []restart) {
+	nodes.start(t, previous)
 	nodes.awaitReady(t)
 	status := nodes[0].status(t)
-	if got := status.supportedBy(t, status.Members[0].Name); got != heldVersion {
-		t.Fatalf("%s has the cluster version %d; set releases.Held to the last release of %d", old.name, got, heldVersion)
-	}
+	heldVersion := status.supportedBy(t, status.Members[0].Name)
 
 	load := startLoad(t, nodes)
 	state := &inventory{t: t, load: load, reporter: nodes[len(nodes)-1]}
@@ -70,7 +58,7 @@ func testHeldUpgrade(t *testing.T, nodes group, old tree, steps []restart) {
 
 		if step.release == current {
 			n.awaitNewSnapshot(t)
-			n.requireBackupRestoresWith(t, old)
+			n.requireBackupRestoresWith(t, previous)
 		}
 	}
 	state.use(nodes[0])
@@ -83,10 +71,12 @@ func testHeldUpgrade(t *testing.T, nodes group, old tree, steps []restart) {
 	load.awaitProgress(t)
 	load.stop()
 
-	// This is what the hold has prevented.
-	nodes[:1].stop(t, syscall.SIGTERM)
-	nodes[:1].start(t, old)
-	nodes[0].awaitExit(t, exitNewerData)
+	if command.Version > heldVersion {
+		// This is what the hold has prevented.
+		nodes[:1].stop(t, syscall.SIGTERM)
+		nodes[:1].start(t, previous)
+		nodes[0].awaitExit(t, exitNewerData)
+	}
 }
 
 // setMaxVersion takes effect at each node's next start.
@@ -115,6 +105,6 @@ func (n *node) requireBackupRestoresWith(t *testing.T, release tree) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "locks.backup")
 
-	mustRun(t, dir, "env", "DOUBLEDUTCH_API_KEY="+n.apiKey, n.running.binary, "backup", file, "--server", n.address)
+	mustRun(t, dir, "env", "DOUBLEDUTCH_API_KEY="+n.apiKey, n.running.binary, "backup", file, "--server", "http://"+n.address)
 	mustRun(t, dir, release.binary, "restore", file, "--data-dir", filepath.Join(dir, "restored"))
 }

@@ -144,7 +144,7 @@ func (r *jsonRun) expand(command string) harness.Command {
 	variable := func(name string) string { return cmp.Or(r.variables[name], strings.Repeat(name, harness.KeyLength)) }
 	return harness.Command{
 		Argv: slices.Concat([]string{r.tree.binary}, strings.Fields(os.Expand(command, variable)), []string{"--json"}),
-		Env:  []string{"DOUBLEDUTCH_SERVER=" + r.server.address, "DOUBLEDUTCH_API_KEY=" + r.server.apiKey},
+		Env:  []string{"DOUBLEDUTCH_SERVER=http://" + r.server.address, "DOUBLEDUTCH_API_KEY=" + r.server.apiKey},
 	}
 }
 
@@ -220,7 +220,7 @@ func (r *jsonRun) addOutput(command, stdout, stderr string) {
 
 	object, _ := value.(fields)
 	if object["token"] != nil {
-		r.variables["TOKEN"] = fmt.Sprint(object["token"])
+		r.variables["TOKEN"] = fmt.Sprintf("%.0f", object["token"])
 	}
 	if isProblem := object["code"] != nil && object["title"] != nil; !isProblem {
 		r.succeeded = append(r.succeeded, command)

@@ -11,11 +11,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/storage"
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 	"github.com/doubledutch-lock/doubledutch/test/support/plainclients"
-	"github.com/doubledutch-lock/doubledutch/test/support/releases"
 )
 
-// Each node in turn leads and is killed. An outcome may stay unknown if a release does not label its
-// entries, or does not read the labels, but no client may be told anything false.
+// Each node in turn leads and is killed. No client may be told anything false.
 func TestMixedClusterFailsOverUnderPlainClients(t *testing.T) {
 	t.Parallel()
 	cluster := newRedisCluster(t)
@@ -43,6 +41,8 @@ func TestMixedClusterFailsOverUnderPlainClients(t *testing.T) {
 	cluster.awaitEqualHashes(t)
 }
 
+// The current release writes entries with forwarded commands, and is killed. The previous release
+// must recover the leases from those entries, and send them to a node that lacks them.
 func TestPreviousReleaseReplaysLabelledEntries(t *testing.T) {
 	t.Parallel()
 	cluster := newRedisCluster(t)
@@ -51,26 +51,6 @@ func TestPreviousReleaseReplaysLabelledEntries(t *testing.T) {
 	version := cluster[0].status(t).supportedBy(t, cluster[0].name)
 	cluster.stop(t, syscall.SIGTERM)
 
-	testRollbackOverLabels(t, cluster, previous, version)
-}
-
-func TestRollingUpgradeWithHeldVersionRollsBackOverLabels(t *testing.T) {
-	requireUpgradeFlag(t)
-	old, err := buildRelease(releases.Held, t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	cluster := newRedisCluster(t)
-	cluster.start(t, old)
-	cluster.awaitReady(t)
-	cluster.stop(t, syscall.SIGTERM)
-
-	testRollbackOverLabels(t, cluster, old, heldVersion)
-}
-
-// testRollbackOverLabels has the current release write entries with forwarded commands, and kills it.
-// The old release must recover the leases from those entries, and send them to a node that lacks them.
-func testRollbackOverLabels(t *testing.T, cluster group, old tree, version int) {
 	cluster.setMaxVersion(version)
 	cluster.start(t, current)
 	cluster.awaitReady(t)
@@ -83,7 +63,7 @@ func testRollbackOverLabels(t *testing.T, cluster group, old tree, version int) 
 	cluster[:2].stop(t, syscall.SIGKILL)
 	follower.requireForwardedEntry(t)
 
-	cluster.start(t, old)
+	cluster.start(t, previous)
 	cluster.awaitReady(t)
 	leases.verifyAndExtend(t, cluster, false)
 	cluster.awaitEqualHashes(t)

@@ -4,11 +4,9 @@ package compat
 
 import (
 	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -42,11 +40,7 @@ func prepare(dir string) error {
 	if err := os.Mkdir(filepath.Dir(current.binary), 0o700); err != nil {
 		return err
 	}
-	if err := harness.Build(current.binary); err != nil {
-		return err
-	}
-	// Without this link, the suites would build their own server with the race detector.
-	return os.Symlink(current.binary, current.binary+"-raced")
+	return harness.Build(current.binary)
 }
 
 // buildRelease exports a git revision into dir, and builds its server there.
@@ -113,8 +107,9 @@ type surface map[string]bool
 
 func (s surface) add(format string, args ...any) { s[fmt.Sprintf(format, args...)] = true }
 
-// requireSuperset fails for each fact of the previous release that the current tree lacks. It also
-// fails if fewer than atLeast facts were extracted, which means that the extraction is broken.
+// requireSuperset fails for each fact of the previous release that the current tree lacks, unless
+// that is deliberate. It also fails if fewer than atLeast facts were extracted, which means that the
+// extraction is broken.
 func requireSuperset(t *testing.T, atLeast int, extract func(*testing.T, tree) surface) {
 	t.Helper()
 	before, after := extract(t, previous), extract(t, current)
@@ -122,9 +117,11 @@ func requireSuperset(t *testing.T, atLeast int, extract func(*testing.T, tree) s
 		t.Fatalf("extracted %d facts from %s, want at least %d", len(before), releases.Previous, atLeast)
 	}
 	t.Logf("%d facts in %s, %d in the current tree", len(before), releases.Previous, len(after))
-	for _, fact := range slices.Sorted(maps.Keys(before)) {
+	removed := differences{}
+	for fact := range before {
 		if !after[fact] {
-			t.Errorf("removed or changed since %s: %s", releases.Previous, fact)
+			removed[fact] = ""
 		}
 	}
+	requireDeliberate(t, removed)
 }

@@ -27,11 +27,13 @@ func TestOpenAPIHasNoNewRequirement(t *testing.T) {
 	if len(before.requirements) < 100 {
 		t.Fatalf("extracted %d requirements from %s, want at least 100", len(before.requirements), releases.Previous)
 	}
+	added := differences{}
 	for requirement, subject := range after.requirements {
 		if _, existed := before.requirements[requirement]; !existed && before.facts[subject] {
-			t.Errorf("new since %s: %s", releases.Previous, requirement)
+			added[requirement] = ""
 		}
 	}
+	requireDeliberate(t, added)
 }
 
 // The values that an input accepts must not become fewer, and those of an output not more.
@@ -40,16 +42,18 @@ func TestOpenAPIKeepsBounds(t *testing.T) {
 	if len(before.bounds) < 100 {
 		t.Fatalf("extracted %d bounds from %s, want at least 100", len(before.bounds), releases.Previous)
 	}
+	changed := differences{}
 	for b, now := range after.bounds {
 		if was := before.valueOf(b); b.input && before.facts[b.at] && b.isTighter(now, was) {
-			t.Errorf("%s accepts less than in %s: its %s went from %v to %v", b.at, releases.Previous, b.keyword, was, now)
+			changed[b.at+" accepts less: "+b.keyword] = fmt.Sprintf("It went from %v to %v.", was, now)
 		}
 	}
 	for b, was := range before.bounds {
-		if now := after.valueOf(b); !b.input && b.isTighter(was, now) {
-			t.Errorf("%s may have values that it did not have in %s: its %s went from %v to %v", b.at, releases.Previous, b.keyword, was, now)
+		if now := after.valueOf(b); !b.input && after.facts[b.at] && b.isTighter(was, now) {
+			changed[b.at+" may have new values: "+b.keyword] = fmt.Sprintf("It went from %v to %v.", was, now)
 		}
 	}
+	requireDeliberate(t, changed)
 }
 
 // A bound is a keyword of one schema that limits its values, such as maximum or minLength.

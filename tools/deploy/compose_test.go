@@ -48,6 +48,7 @@ func TestComposePassesOnOptionalSettings(t *testing.T) {
 	}
 
 	for variable, want := range map[string]string{
+		"DOUBLEDUTCH_API_KEY":             "a-key",
 		"DOUBLEDUTCH_MAX_CLUSTER_VERSION": "10",
 		"DOUBLEDUTCH_METRICS_PREFIX":      "web/,billing:",
 	} {
@@ -57,6 +58,17 @@ func TestComposePassesOnOptionalSettings(t *testing.T) {
 				if value := project.Services[name].Environment[variable]; value == nil || *value != want {
 					t.Errorf("%s: %s does not get %s", file, name, variable)
 				}
+			}
+		}
+	}
+}
+
+// The image refuses to start with an API key that is set but empty.
+func TestComposePassesNoAPIKeyUnlessItIsSet(t *testing.T) {
+	for _, file := range []string{"compose.single.yaml", "compose.yaml"} {
+		for name, service := range mustLoad(t, file).Services {
+			if key := service.Environment["DOUBLEDUTCH_API_KEY"]; key != nil {
+				t.Errorf("%s: %s gets the API key %q", file, name, *key)
 			}
 		}
 	}

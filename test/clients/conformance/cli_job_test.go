@@ -15,9 +15,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
-// schedule runs "run --loop" until it exits.
+// schedule runs "run --loop" until it exits. Like the libraries, it lets an attempt finish after a stop.
 func (d *cliDriver) schedule(r request) reply {
-	argv := []string{serverBinary, "run", r["name"].(string), "--loop"}
+	argv := []string{serverBinary, "run", r["name"].(string), "--loop", "--stop-wait=forever"}
 	for field, v := range r {
 		switch field {
 		case "op", "client", "job", "name", "command":

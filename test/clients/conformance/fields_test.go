@@ -30,6 +30,7 @@ var runnerFields = map[string][]string{
 
 	"requests":           {"server"},
 	"responded":          {"server", "method", "path", "status", "stream", "at_most"},
+	"sent":               {"server", "method", "path", "at_least", "at_most"},
 	"probes":             {"server", "at_least", "at_most"},
 	"dead_requests":      {"server", "at_least", "at_most"},
 	"dead_posts":         {"server", "at_least", "at_most"},
@@ -46,6 +47,7 @@ var runnerFields = map[string][]string{
 	"job_state":      {"replica"},
 	"crash":          {"replica"},
 	"logged":         {"replica", "name"},
+	"warnings":       {"name", "at_least", "at_most", "without"},
 	"work":           {"fail", "hold"},
 	"starts":         {"at_least", "at_most"},
 	"claims":         {"name", "at_least", "at_most"},

@@ -16,10 +16,8 @@ import (
 
 // This file has the steps for jobs that run by themselves. README.md describes them.
 
-// workScript is the work of every job, in the directory $0. It ignores the SIGTERM with which the
-// command line stops a job, and leaves the driver's streams alone.
+// workScript is the work of every job, in the directory $0. It leaves the driver's streams alone.
 const workScript = `
-trap '' TERM
 exec </dev/null >/dev/null 2>&1
 echo started >>"$0/starts"
 while [ -e "$0/hold" ]; do sleep 0.1; done

@@ -55,7 +55,7 @@ func (s scenario) doubled() scenario {
 	maps.Copy(client, s.Client)
 	s.stretch, s.Client, s.Steps = 2*s.stretch, convert[request](client), convert[[]request](s.Steps)
 	for _, fields := range append([]request{s.Client}, s.Steps...) {
-		for _, name := range []string{"ttl", "max_hold", "wait", "every", "after", "delay", "lasts", "try_timeout", "retry_timeout"} {
+		for _, name := range []string{"ttl", "max_hold", "wait", "every", "after", "delay", "linger", "lasts", "try_timeout", "retry_timeout"} {
 			if seconds, _ := fields[name].(float64); seconds > 0 {
 				fields[name] = 2 * seconds
 			}

@@ -24,7 +24,8 @@ import (
 const hang = 2 * time.Minute
 
 // testGracefulShutdown sends SIGTERM to a Spring Boot application whose requests are waiting for a
-// lock. Spring waits for them, so each must get the lock in turn and succeed.
+// lock. Spring waits for them, so each must get the lock in turn and succeed. One of them holds a
+// second lock meanwhile, which must survive an outage during the shutdown.
 func testGracefulShutdown(t *testing.T, w *workspace) {
 	home := filepath.Join(w.dir, "orders")
 	if err := os.CopyFS(home, os.DirFS("testdata/orders")); err != nil {
@@ -41,11 +42,11 @@ func testGracefulShutdown(t *testing.T, w *workspace) {
 			"java", "-XX:TieredStopAtLevel=1", "-jar", filepath.Join(home, "target", "orders-1.jar"),
 			"--server.address=" + host, "--server.port=" + port, "--spring.lifecycle.timeout-per-shutdown-phase=2m",
 		},
-		Env: []string{"DOUBLEDUTCH_SERVER=" + server, "DOUBLEDUTCH_CA_CERT=" + ca},
+		Env: []string{"DOUBLEDUTCH_SERVER=" + server.URL, "DOUBLEDUTCH_CA_CERT=" + ca},
 	})
 	awaitOutput(t, appLog, "Started Orders")
 
-	c, err := client.New([]string{server}, client.WithCACertFile(ca))
+	c, err := client.New([]string{server.URL}, client.WithCACertFile(ca))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,8 +57,8 @@ func testGracefulShutdown(t *testing.T, w *workspace) {
 	}
 	want := []string{"200 1", "200 2", "200 3", "200 4", "200 5"}
 	responses := make(chan string, len(want))
-	for range want {
-		go func() { responses <- post("http://" + addresses[1] + "/orders") }()
+	for _, path := range []string{"/batches", "/orders", "/orders", "/orders", "/orders"} {
+		go func() { responses <- post("http://" + addresses[1] + path) }()
 	}
 	harness.EventuallyWithin(t, hang, "all requests are queued", func() bool {
 		info, err := c.Get(t.Context(), "orders")
@@ -69,6 +70,7 @@ func testGracefulShutdown(t *testing.T, w *workspace) {
 	}
 	awaitOutput(t, appLog, "Commencing graceful shutdown")
 	time.Sleep(time.Second) // the longest that the client's own shutdown hook runs
+	freeze(t, server, 5*time.Second)
 	if err := lease.Unlock(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -82,13 +84,27 @@ func testGracefulShutdown(t *testing.T, w *workspace) {
 	if _, err := app.Exit(hang); err != nil {
 		t.Fatal(err)
 	}
-	if info, err := c.Get(t.Context(), "orders"); err != nil || info.Held {
-		t.Errorf("got %+v and the error %v after the exit, want a free lock", info, err)
+	for _, name := range []string{"orders", "batch"} {
+		if info, err := c.Get(t.Context(), name); err != nil || info.Held {
+			t.Errorf("got %+v and the error %v after the exit, want the lock %q to be free", info, err, name)
+		}
 	}
 }
 
-// startTLSServer starts a server, and returns its URL and the file with its CA certificate.
-func startTLSServer(t *testing.T, program, address string) (url, ca string) {
+// freeze stops the server's process for a while, which its clients see as an outage.
+func freeze(t *testing.T, server *harness.Server, duration time.Duration) {
+	t.Helper()
+	if err := server.Signal(syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(duration)
+	if err := server.Signal(syscall.SIGCONT); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// startTLSServer starts a server, and returns it and the file with its CA certificate.
+func startTLSServer(t *testing.T, program, address string) (server *harness.Server, ca string) {
 	t.Helper()
 	dir := t.TempDir()
 	host, _, _ := strings.Cut(address, ":")
@@ -97,9 +113,9 @@ func startTLSServer(t *testing.T, program, address string) (url, ca string) {
 	if out, err := certs.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	server := harness.StartServer(t, harness.ServeCommand(program, "--listen", address,
+	server = harness.StartServer(t, harness.ServeCommand(program, "--listen", address,
 		"--tls-cert", filepath.Join(dir, "n1.pem"), "--tls-key", filepath.Join(dir, "n1-key.pem")))
-	return server.URL, filepath.Join(dir, "ca.pem")
+	return server, filepath.Join(dir, "ca.pem")
 }
 
 func awaitOutput(t *testing.T, log *harness.Output, text string) {

@@ -3,6 +3,7 @@
 package protocols
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
@@ -65,7 +66,7 @@ func send(t *testing.T, method, url string, change func(*http.Request)) (ok bool
 	if err != nil {
 		return false, err.Error()
 	}
-	return res.StatusCode == http.StatusOK, string(body)
+	return res.StatusCode == http.StatusOK, cmp.Or(res.Header.Get("Lock-Error"), string(body))
 }
 
 // output runs a program and returns everything that it prints.

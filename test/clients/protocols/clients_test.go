@@ -63,7 +63,7 @@ func python(program ...string) []string {
 	return append([]string{interpreter}, program...)
 }
 
-// java returns the command that runs a class in clients/java, which make protocol-clients compiles.
+// java returns the command that runs a class in clients/java, which tools/install protocol-clients compiles.
 func java(class string) []string {
 	return []string{"java", "-cp", "java/target/classes:java/target/jars/*", "clients." + class}
 }
@@ -102,7 +102,7 @@ func (c client) run(t *testing.T, host string) []external.Outcome {
 	t.Helper()
 	prereq.Tool(t, c.argv[0])
 	if _, err := os.Stat("clients/java/target/jars"); err != nil && c.argv[0] == "java" {
-		prereq.Missing(t, c.name+": run make protocol-clients")
+		prereq.Missing(t, c.name+": run tools/install protocol-clients")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), external.Timeout)
 	defer cancel()

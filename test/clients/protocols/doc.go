@@ -16,7 +16,7 @@
 // clients/requirements.txt, clients/package.json, clients/go/go.mod or clients/java/pom.xml. Then
 // run
 //
-//	make protocol-clients && go test -tags clients ./test/clients/protocols -update
+//	tools/install protocol-clients && go test -tags clients ./test/clients/protocols -update
 //
 // "make protocol-suites SUITES=DIR" runs the libraries' own test suites from checkouts in DIR,
 // against this server and the reference server; see suites/suites.txt. None of their code is kept

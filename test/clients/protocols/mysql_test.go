@@ -34,7 +34,7 @@ func TestMySQLManual(t *testing.T) {
 	}
 	interpreter := python()[0]
 	if _, err := os.Stat(interpreter); err != nil {
-		prereq.Missing(t, "PyMySQL: run make protocol-clients")
+		prereq.Missing(t, "PyMySQL: run tools/install protocol-clients")
 	}
 	const apiKey = "the-key-of-this-test"
 	host := serve(t, "--api-key", apiKey)

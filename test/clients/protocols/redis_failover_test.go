@@ -31,7 +31,7 @@ const failoverLock = "app/job"
 // grant, which the client has meanwhile found by reading the key.
 func TestClientThatComparesValues(t *testing.T) {
 	if _, err := os.Stat(python()[0]); err != nil {
-		prereq.Missing(t, "redis-py: run make protocol-clients")
+		prereq.Missing(t, "redis-py: run tools/install protocol-clients")
 	}
 	c := startSecureCluster(t, 100*time.Millisecond, "--cluster-timing", "wan")
 	leader, follower := c.roles()

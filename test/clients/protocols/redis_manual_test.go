@@ -69,7 +69,7 @@ func TestRedisManual(t *testing.T) {
 			p := exampleWrappers[b.Language]
 			prereq.Tool(t, p.run[0])
 			if _, err := os.Stat("clients/java/target/jars"); err != nil {
-				prereq.Missing(t, "client: run make protocol-clients")
+				prereq.Missing(t, "client: run tools/install protocol-clients")
 			}
 			code := strings.ReplaceAll(p.before, "$KEY", strconv.Quote(apiKey)) + strings.Join(b.Code, "\n") + p.after
 			file := filepath.Join(t.TempDir(), p.file)

@@ -77,7 +77,7 @@ type line struct {
 func TestRelay(t *testing.T) {
 	for _, needed := range []string{python()[0], "clients/node_modules", "clients/java/target/jars"} {
 		if _, err := os.Stat(needed); err != nil {
-			prereq.Missing(t, needed+": run make protocol-clients")
+			prereq.Missing(t, needed+": run tools/install protocol-clients")
 		}
 	}
 	inGo := filepath.Join(t.TempDir(), "relay")

@@ -85,7 +85,7 @@ func findTerraform(t *testing.T) string {
 			return path
 		}
 	}
-	t.Skip(`neither tofu nor terraform is installed; with micromamba, "make protocol-clients" installs OpenTofu`)
+	t.Skip(`neither tofu nor terraform is installed; with micromamba, "tools/install protocol-clients" installs OpenTofu`)
 	return ""
 }
 

@@ -15,7 +15,7 @@ func TestOldPython(t *testing.T) {
 	t.Parallel()
 	interpreter := harness.InRepository("bin/old-python/bin/python")
 	if err := exec.CommandContext(t.Context(), interpreter, "-c", "import sys; sys.exit(sys.version_info >= (3, 10))").Run(); err != nil {
-		prereq.Missing(t, "Python 3.9 in bin/old-python: run make old-python")
+		prereq.Missing(t, "Python 3.9 in bin/old-python: run tools/install old-python")
 	}
 
 	const cases = 6

@@ -24,7 +24,7 @@ type replica struct {
 	work   chan func() // for each request to $WORK_URL, the function that responds to it
 
 	mu        sync.Mutex
-	succeeded map[string]int // successful requests, by the last segment of their path
+	succeeded map[string]int // successful requests, by their method and by the last segment of their path
 }
 
 func startServer(t *testing.T) *harness.Server {
@@ -55,11 +55,13 @@ func (r *replica) record(response *http.Response) error {
 
 	if response.StatusCode == http.StatusOK {
 		r.succeeded[path.Base(response.Request.URL.Path)]++
+		r.succeeded[response.Request.Method]++
 	}
 	return nil
 }
 
-// count returns how many requests for an operation, such as "due" or "complete", have succeeded.
+// count returns how many requests have succeeded for an operation, such as "due" or "complete", or
+// with a method, such as "DELETE".
 func (r *replica) count(operation string) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/doubledutch-lock/doubledutch/test/support/drivers"
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
@@ -55,6 +56,20 @@ func testTomcatDrainsDuringARun(t *testing.T, command harness.Command) {
 	finish()
 	web.await(t, "the replica completes its run", func() bool { return web.count("complete") == 1 })
 	harness.Eventually(t, "the replica exits", web.IsGone)
+}
+
+func TestJavaShutdownRecipe(t *testing.T) {
+	t.Parallel()
+	javac := prereq.Tool(t, "javac")
+
+	dir := t.TempDir()
+	saveExample(t, shutdownPage, "sigterm-java", dir+"/Worker.java")
+	must(t, drivers.CompileJava(dir))
+	run(t, exec.Command(javac, "-cp", dir, dir+"/Worker.java"))
+
+	testShutdownRecipe(t, harness.Command{
+		Argv: []string{prereq.Tool(t, "java"), "-XX:TieredStopAtLevel=1", "-cp", dir, "Worker"},
+	})
 }
 
 // packJar builds the Java client's jar, and returns its path.

@@ -111,6 +111,17 @@ func TestFailedBackupIsAFinding(t *testing.T) {
 	}
 }
 
+func TestFullServerIsBackedUp(t *testing.T) {
+	t.Parallel()
+	host := newBackupHost(t, "1h")
+	host.Address = harness.StartServer(t, harness.ServeCommand(program, "--volatile", "--max-locks", "1")).Address
+	host.Env = nil
+	host.sh("doubledutch acquire busy --ttl 1h")
+
+	host.sh("mkdir backup; " + host.command)
+	host.sh("doubledutch restore --check backup/locks-?-??.backup")
+}
+
 func TestMissedBackupIsAFinding(t *testing.T) {
 	t.Parallel()
 	host := newBackupHost(t, "1s")

@@ -6,6 +6,6 @@
 // field "error" if the call failed. It reaches the database through a proxy that can delay one
 // statement, so a test can pause a holder without changing the example.
 //
-// The tests need the build tag "clients", "make frameworks npm-tools", and the system packages of
-// the tier clients-full.
+// The tests need the build tag "clients", "tools/install frameworks npm-tools", and the system packages of
+// "make clients FULL=1".
 package transactions

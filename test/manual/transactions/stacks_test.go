@@ -116,26 +116,14 @@ func buildRails(t *testing.T, dir string) []string {
 	return []string{prereq.Tool(t, "/usr/bin/ruby"), dir + "/main.rb"}
 }
 
-func buildSpring(t *testing.T, dir string) []string {
-	javac := prereq.Tool(t, "javac")
-	jars, err := os.ReadFile(installed(t, "bin/frameworks/classpath"))
-	must(t, err)
-	classpath := dir + ":" + string(jars)
-
-	must(t, drivers.CompileJava(dir))
-	run(t, exec.Command(javac, "-cp", classpath, dir+"/Main.java", dir+"/CounterService.java"))
-	return []string{"java", "-cp", classpath, "Main"}
-}
+func buildSpring(t *testing.T, dir string) []string { return compileSpring(t, dir, "Main") }
 
 func buildNode(t *testing.T, dir string) []string {
 	installed(t, "test/manual/transactions/testdata/node/node_modules/pg")
-	esbuild := installed(t, "clients/typescript/node_modules/esbuild/bin/esbuild")
 	library := harness.InRepository("clients/typescript/src/node.ts")
 
 	bundle := dir + "/bundle.mjs"
-	run(t, exec.Command(esbuild, dir+"/main.mjs", "--bundle", "--outfile="+bundle,
-		"--platform=node", "--format=esm", "--target=node18",
-		"--external:pg", "--alias:@doubledutch-lock/client/node="+library))
+	drivers.BundleTypeScript(t, dir+"/main.mjs", bundle, "--external:pg", "--alias:@doubledutch-lock/client/node="+library)
 	return []string{prereq.Tool(t, "node"), bundle}
 }
 
@@ -163,7 +151,7 @@ func installed(t *testing.T, file string) string {
 	t.Helper()
 	path := harness.InRepository(file)
 	if _, err := os.Stat(path); err != nil {
-		prereq.Missing(t, file+" (make frameworks npm-tools)")
+		prereq.Missing(t, file+" (tools/install frameworks npm-tools)")
 	}
 	return path
 }

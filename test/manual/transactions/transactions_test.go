@@ -76,6 +76,33 @@ func testConcurrentIncrements(t *testing.T, app *application) {
 	}
 }
 
+// testWrongOrder runs an application's variant that acquires its lock inside a transaction. Each
+// increment must either be stored, or fail with the client's rejection.
+func testWrongOrder(t *testing.T, argv []string, rejection string) {
+	const callers = 40
+	app := startApplication(t, append(argv, "wrong-order"), startPostgres(t))
+	app.db.slowDownCommits(t)
+
+	var increments []increment
+	for range callers {
+		increments = append(increments, app.increment())
+	}
+
+	confirmed := 0
+	for _, increment := range increments {
+		err := increment.wait(t)
+		if err == nil {
+			confirmed++
+		} else if !strings.Contains(err.Error(), rejection) {
+			t.Errorf("got %v, want the client's rejection", err)
+		}
+	}
+
+	if got := app.db.Query(t, "SELECT value FROM counter"); got != strconv.Itoa(confirmed) {
+		t.Errorf("the counter is %s after %d confirmed increments", got, confirmed)
+	}
+}
+
 func testPauseBeforeCommit(t *testing.T, app *application) {
 	holder, resume := app.incrementUntil(t, commitStatement)
 	if _, err := app.operator.TryLock(t.Context(), "counter"); !errors.Is(err, client.ErrHeld) {

@@ -102,7 +102,7 @@ func (e *engine) build(t *testing.T, publicCA string) {
 		_, err = os.Stat(python)
 	}
 	if err != nil {
-		prereq.Missing(t, "bin/python (make python-tools)")
+		prereq.Missing(t, "bin/python (tools/install python-tools)")
 	}
 	goEnv := func(name string) string { return output(t, "go", "env", name) }
 	e.do(t, "import", "--change", "ENV PATH=/goroot/bin:/bin", "--change", "ENV GOPATH=/go", "--change", "ENV GOCACHE=/cache",

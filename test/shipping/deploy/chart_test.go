@@ -8,8 +8,6 @@ import (
 	"syscall"
 	"testing"
 
-	"go.yaml.in/yaml/v4"
-
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
@@ -24,15 +22,10 @@ func (k *kubelet) issueCertificate(serial int64) {
 	k.secrets["doubledutch-tls"] = map[string]string{"tls.crt": string(cert), "tls.key": string(key)}
 }
 
-// TestChartWithTLS runs the chart's own commands. Without TLS, the chart equals the plain manifests.
-func TestChartWithTLS(t *testing.T) {
+// TestPodCommands runs the commands that a pod sends to its own server. The chart equals the manifests.
+func TestPodCommands(t *testing.T) {
 	t.Parallel()
-	var spec podSpec
-	if err := yaml.Unmarshal([]byte(mustRead(t, "testdata/chart-tls.yaml")), &spec); err != nil {
-		t.Fatal(err)
-	}
-	k := newKubelet(t, spec)
-	k.issueCertificate(1)
+	k := newKubelet(t, readManifest(t, "statefulset.yaml").Spec.Template.Spec)
 	k.makeCerts(podName(0), podName(1), podName(2))
 	ips := []string{k.address(podName(0), 30), k.address(podName(1), 31), k.address(podName(2), 32)}
 	var pods []*process

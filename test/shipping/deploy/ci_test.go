@@ -101,13 +101,14 @@ func TestCIJobsSkipOutdatedRevisions(t *testing.T) {
 	}
 }
 
-func TestCIJobWithOnlyTheTaskPermissionIsWarned(t *testing.T) {
+// Without the lock, the job would deploy during a freeze.
+func TestCIJobWithOnlyTheTaskPermissionFails(t *testing.T) {
 	for _, p := range []platform{gitHub, gitLab} {
 		s := startCIServer(t)
 		s.cli("token", "change", "ci", "--allow", "task:*")
 		job, output := s.start(p, inputs{"revision": "1"})
 		code, err := job.Exit(hangTimeout)
-		if text := output.String(); err != nil || code != 0 || !strings.Contains(text, "deployed under") || !strings.Contains(text, "permission lock:web/deploy") {
+		if text := output.String(); err != nil || code != 125 || strings.Contains(text, "deployed under") || !strings.Contains(text, "lock:web/deploy") {
 			t.Errorf("%s: got exit code %d (%v):\n%s", p.name, code, err, output)
 		}
 	}

@@ -67,8 +67,7 @@ func (s *composeRunner) container(name string) *container {
 	}
 	words := append(slices.Clone(s.peers),
 		"0.0.0.0:80", clientAddr, "http://127.0.0.1:80", "http://"+clientAddr, "0.0.0.0:7334", own,
-		"${DOUBLEDUTCH_API_KEY:-}", theKey, "${DOUBLEDUTCH_MAX_CLUSTER_VERSION:-}", "",
-		"${DOUBLEDUTCH_METRICS_PREFIX:-}", "")
+		"${DOUBLEDUTCH_MAX_CLUSTER_VERSION:-}", "", "${DOUBLEDUTCH_METRICS_PREFIX:-}", "")
 	for _, v := range service.Volumes {
 		parts := strings.Split(v, ":")
 		volume := filepath.Join(s.dir, parts[0])
@@ -86,6 +85,9 @@ func (s *composeRunner) container(name string) *container {
 		for k, v := range env {
 			c.env[k] = put.Replace(v)
 		}
+	}
+	if _, passesKey := service.Environment["DOUBLEDUTCH_API_KEY"]; passesKey {
+		c.env["DOUBLEDUTCH_API_KEY"] = theKey
 	}
 	return c
 }

@@ -121,7 +121,8 @@ func startMonitoredCluster(t *testing.T) *monitoredCluster {
 	for i, name := range []string{"n1", "n2", "n3"} {
 		c.addresses[name] = free[3+i]
 		c.nodes[name] = c.background("env", "GOMEMLIMIT=1GiB", program, "serve", "--name", name, "--data-dir", filepath.Join(c.dir, name),
-			"--listen", free[3+i], "--cluster-listen", free[i], "--cluster", members, "--cluster-timing", "wan", "--metrics-prefix", "web/")
+			"--listen", free[3+i], "--cluster-listen", free[i], "--cluster", members, "--cluster-timing", "wan", "--metrics-prefix", "web/",
+			"--max-locks", "2000000")
 	}
 	c.writeTargets()
 	// Two targets are not nodes: one in the same job, which is down, and Prometheus itself.

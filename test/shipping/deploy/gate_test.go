@@ -55,18 +55,18 @@ func TestGateContinuesAfterAFailedTierAndFailsAtTheEnd(t *testing.T) {
 	t.Parallel()
 	failedRow := regexp.MustCompile(`(?m)^(\S+) +FAILED `)
 	for failing, want := range map[string]string{
-		"":                        "",
-		"go mod download -C .":    "modules total",
-		"test-as-newcomer":        "test total",
-		"make --keep-going check": "check total", // in the background
-		"make test-long":          "long total",
+		"":                     "",
+		"go mod download -C .": "modules total",
+		"test-as-newcomer":     "test total",
+		"make check":           "check total", // in the background
+		"make long":            "long total",
 	} {
 		calls, output, code := runCI(t, failing)
 		var failed []string
 		for _, row := range failedRow.FindAllStringSubmatch(output, -1) {
 			failed = append(failed, row[1])
 		}
-		if strings.Join(failed, " ") != want || code != min(len(want), 1) || !slices.Contains(calls, "make test-compat") {
+		if strings.Join(failed, " ") != want || code != min(len(want), 1) || !slices.Contains(calls, "make compat") {
 			t.Errorf("if %q fails: got exit code %d and the calls %q, want the failed rows %q in\n%s", failing, code, calls, want, output)
 		}
 	}
@@ -75,7 +75,7 @@ func TestGateContinuesAfterAFailedTierAndFailsAtTheEnd(t *testing.T) {
 // In a background process group, sudo would be stopped when it asks for a password.
 func TestPackagesAreInstalledInTheForeground(t *testing.T) {
 	t.Parallel()
-	for _, tiers := range []string{"race", "modules race"} {
+	for _, tiers := range []string{"race", "check race"} {
 		want := fmt.Sprintf("system-packages install %s: process group %d.", tiers, syscall.Getpgrp())
 		if _, output, _ := runCI(t, "", strings.Fields(tiers)...); !strings.Contains(output, want) {
 			t.Errorf("want %q in\n%s", want, output)
@@ -89,16 +89,28 @@ func TestFullRunHasEveryTierOfTheMakefile(t *testing.T) {
 	if code != 0 {
 		t.Fatalf("exit code %d:\n%s", code, output)
 	}
-	// test-all and test-release combine other tiers, and "make night" runs the other two.
-	elsewhere := []string{"test-all", "test-release", "test-hosts", "test-kubernetes"}
-	tiers := regexp.MustCompile(`(?m)^(test-[a-z-]+):.* ## `).FindAllStringSubmatch(mustRead(t, root+"/Makefile"), -1)
-	if len(tiers) <= len(elsewhere) {
+	_, section, _ := strings.Cut(mustRead(t, root+"/Makefile"), "\n##@ Test tiers")
+	section, _, _ = strings.Cut(section, "\n##@")
+	tiers := regexp.MustCompile(`(?m)^([a-z-]+):.* ## `).FindAllStringSubmatch(section, -1)
+	if len(tiers) < 7 {
 		t.Fatalf("found only the tiers %q", tiers)
 	}
 	for _, tier := range tiers {
-		if !slices.Contains(elsewhere, tier[1]) && !slices.Contains(calls, "make "+tier[1]) {
-			t.Errorf("the full run does not call make %s", tier[1])
+		want := "make " + tier[1] + " FULL=1"
+		if tier[1] == "test" {
+			want = "test-as-newcomer --mac"
 		}
+		if !slices.Contains(calls, want) {
+			t.Errorf("the full run does not call %q", want)
+		}
+	}
+}
+
+func TestFullRunOfOneTierInstallsItsPackages(t *testing.T) {
+	t.Parallel()
+	calls, output, _ := runCI(t, "", "full", "race")
+	if want := []string{"system-packages install race-full", "make race FULL=1"}; !slices.Equal(calls[:2], want) {
+		t.Errorf("got the calls %q, want %q first:\n%s", calls, want, output)
 	}
 }
 

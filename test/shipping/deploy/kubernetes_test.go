@@ -81,13 +81,15 @@ type kubelet struct {
 // different addresses.
 func newKubelet(t *testing.T, pod podSpec) *kubelet {
 	pid := os.Getpid()
-	return &kubelet{
+	k := &kubelet{
 		t: t, names: newFakeDNS(t), image: imageEnvironment(t), dir: t.TempDir(),
 		pod: pod.Containers[0], volumes: pod.Volumes,
 		secrets: map[string]map[string]string{apiKeySecret: {"key": "the-first-api-key"}},
 		config:  readManifest(t, "config.yaml").Data,
 		net:     fmt.Sprintf("127.%d.%d", 1+pid%200, pid/200%250),
 	}
+	k.issueCertificate(1)
+	return k
 }
 
 func podName(i int) string { return fmt.Sprintf("doubledutch-%d", i) }

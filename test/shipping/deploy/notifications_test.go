@@ -57,7 +57,7 @@ func newSite(t *testing.T, env ...string) *site {
 }
 
 func (s *site) environment() []string {
-	return append([]string{"PATH=" + filepath.Dir(program) + ":" + os.Getenv("PATH"), "DOUBLEDUTCH_SERVER=" + s.address, "WEBHOOK_URL=" + s.webhook}, s.env...)
+	return append([]string{"PATH=" + filepath.Dir(program) + ":" + os.Getenv("PATH"), "DOUBLEDUTCH_SERVER=http://" + s.address, "WEBHOOK_URL=" + s.webhook}, s.env...)
 }
 
 func (s *site) background(argv ...string) *harness.Process {

@@ -6,8 +6,8 @@
 // /sys and /proc/sys are read-only, and it cannot set the clock or load modules. A host's root is
 // the real root, so this protects against accidents only. The rig needs Linux 5.14 or later.
 //
-// Upgrades start from a fixed old commit, the last whose unit had a dynamic user, and not from the
-// previous release.
+// A cluster's upgrade starts from the previous release. A single server's starts from the last commit
+// whose unit had a dynamic user, because that unit keeps its data in another directory.
 //
 // A power cut kills all processes, but loses no unsynced writes. Resource limits, RPM and SELinux
 // are not covered.

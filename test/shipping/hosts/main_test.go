@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/releases"
 )
 
 const root = "../../.."
@@ -21,10 +22,11 @@ const root = "../../.."
 // dynamicUserRelease is the last release whose plain unit had a dynamic user.
 const dynamicUserRelease = "c8871069"
 
-// The hosts have the binary, the package and the files of deploy/ of two releases in these
+// The hosts have the binary, the package and the files of deploy/ of three releases in these
 // directories.
 const (
 	current     = "/releases/current"
+	previous    = "/releases/previous"
 	dynamicUser = "/releases/dynamic-user"
 )
 
@@ -39,14 +41,23 @@ func buildReleases(dir string) error {
 	}
 
 	work = dir
-	source, nfpm := filepath.Join(work, "source"), filepath.Join(work, "nfpm")
+	nfpm := filepath.Join(work, "nfpm")
 	if _, err := command(root+"/tools/release", "go", "build", "-o", nfpm, "github.com/goreleaser/nfpm/v2/cmd/nfpm"); err != nil {
 		return err
 	}
-	if _, err := command(root, "bash", "-ec", `mkdir "$1"; git archive "$0" | tar -xC "$1"`, dynamicUserRelease, source); err != nil {
+	return errors.Join(
+		oldRelease(nfpm, dynamicUserRelease, "1.0.0", work+dynamicUser),
+		oldRelease(nfpm, releases.Previous, "1.1.0", work+previous),
+		release(nfpm, root, "2.0.0", work+current))
+}
+
+// oldRelease is release for a git revision.
+func oldRelease(nfpm, revision, version, dir string) error {
+	source := filepath.Join(work, "source-"+revision)
+	if _, err := command(root, "bash", "-ec", `mkdir "$1"; git archive "$0" | tar -xC "$1"`, revision, source); err != nil {
 		return fmt.Errorf("%w\nIn a shallow clone, run: git fetch --unshallow", err)
 	}
-	return errors.Join(release(nfpm, source, "1.0.0", work+dynamicUser), release(nfpm, root, "2.0.0", work+current))
+	return release(nfpm, source, version, dir)
 }
 
 // generatedFiles matches the contents of the package that only "make release" generates.

@@ -19,7 +19,7 @@ const (
 	serverPage    = "docs/operate/server.md"
 	tlsPage       = "docs/operate/tls.md"
 	upgradesPage  = "docs/operate/upgrades.md"
-	upgradingPage = "docs/operate/older-versions.md"
+	upgradingPage = "docs/operate/upgrades.md"
 )
 
 var (
@@ -52,7 +52,7 @@ func (l *lan) manual(page, text string, edits ...string) string {
 	return strings.NewReplacer(edits...).Replace(found[0])
 }
 
-// A method is a way to put a release, current or dynamicUser, on a host.
+// A method is a way to put a release, such as current, on a host.
 type method struct {
 	name             string
 	install, upgrade func(h *host, release string)

@@ -38,8 +38,7 @@ func TestRecoveryFromSurvivor(t *testing.T) {
 	t.Parallel()
 	n := newNamespace(t)
 	n.createSecrets(t)
-	n.follow(t, "tls")
-	n.helm(t, "--set tls.secret=doubledutch-tls,storage.retention.whenDeleted=Delete")
+	n.helm(t, "--set storage.retention.whenDeleted=Delete")
 	n.awaitMembers(t, 3)
 	n.cli(t, 0, "acquire payroll --ttl 2h --owner alice")
 	n.awaitMembers(t, 3) // until the survivor has the grant

@@ -49,7 +49,6 @@ func TestManual(t *testing.T) {
 	n.unnoticed(t, "CronJob with a service account token", n.runCronJob)
 	n.unnoticed(t, "audit log", func(t *testing.T) {
 		n.follow(t, "audit-log")
-		n.requireServerLimits(t)
 		n.cli(t, 0, "token create audited --allow 'read:*'")
 		n.await(t, `"node":"doubledutch-0","action":"create_token","name":"audited"`, `kubectl logs doubledutch-0`)
 	})
@@ -72,11 +71,8 @@ func TestManual(t *testing.T) {
 // requireServerLimits checks that a pod runs with the limits that keep it within its memory.
 func (n *namespace) requireServerLimits(t *testing.T) {
 	t.Helper()
-	args := n.sh(t, `kubectl get pod doubledutch-0 -o jsonpath='{.spec.containers[*].args}'`)
-	for _, flag := range []string{"--max-task-memory=", "--max-locks=", "--max-connections="} {
-		if !strings.Contains(args, flag) {
-			t.Errorf("the pod's arguments lack %s: %s", flag, args)
-		}
+	if log := n.startUpLog(t); !strings.Contains(log, `"max_locks":`) || strings.Contains(log, `"max_locks":2000000,`) {
+		t.Errorf("the pod has not derived its limits from its memory:\n%s", log)
 	}
 }
 

@@ -18,6 +18,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: doubledutch-0}
 spec:
+  restartPolicy: Never
   securityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
   containers:
     - name: doubledutch
@@ -32,7 +33,7 @@ spec:
   volumes: [%s]
 `
 
-func TestTemporaryVolumesAreReported(t *testing.T) {
+func TestPodWithATemporaryVolumeRefusesToStart(t *testing.T) {
 	t.Parallel()
 	const mount = "{name: data, mountPath: /data}"
 
@@ -45,14 +46,11 @@ func TestTemporaryVolumesAreReported(t *testing.T) {
 			n := newNamespace(t)
 			n.await(t, "", `kubectl get serviceaccount default`)
 			n.sh(t, "kubectl create -f - <<END"+serverPod+"END", serverImage, test.mount, test.volume)
-			n.sh(t, `kubectl wait pod/doubledutch-0 --for=condition=Ready --timeout=4m`)
+			n.sh(t, `kubectl wait pod/doubledutch-0 --for=jsonpath='{.status.phase}'=Failed --timeout=4m`)
 
-			if findings := n.cli(t, 0, "findings --json"); !strings.Contains(findings, "temporary_data") {
-				t.Errorf("the notice is missing:\n%s", findings)
-			}
-			log := n.startUpLog(t)
-			if !strings.Contains(log, temporaryDataWarning) || !strings.Contains(log, test.reason) {
-				t.Errorf("the log has no warning with the reason %q:\n%s", test.reason, log)
+			log := n.sh(t, `kubectl logs doubledutch-0 -c doubledutch`)
+			if !strings.Contains(log, "refusing to create data") || !strings.Contains(log, test.reason) {
+				t.Errorf("the log has no refusal with the reason %q:\n%s", test.reason, log)
 			}
 		})
 	}

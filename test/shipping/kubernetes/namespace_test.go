@@ -87,11 +87,12 @@ func (n *namespace) helm(t *testing.T, flags string) string {
 	return n.sh(t, `helm upgrade --install doubledutch deploy/helm --reset-then-reuse-values --set image=%s,resources.requests.cpu=10m %s`, serverImage, flags)
 }
 
-// createSecrets creates the manual's two Secrets, with certificates for five pods.
+// createSecrets creates the manual's three Secrets, with certificates for five pods.
 func (n *namespace) createSecrets(t *testing.T) {
 	t.Helper()
 	n.sh(t, `doubledutch cluster certs certs doubledutch-3 doubledutch-4`)
 	n.follow(t, "secrets")
+	n.follow(t, "tls")
 }
 
 // deletePods deletes several pods of a StatefulSet, and waits until they are gone. kubectl's own wait

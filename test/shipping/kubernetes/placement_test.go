@@ -41,11 +41,6 @@ func TestFewerMachinesThanPods(t *testing.T) {
 	n.sh(t, `kubectl taint node $NAMESPACE-control-plane control-plane:NoSchedule`)
 	n.helm(t, "-f machines.yaml --set minMachines=2")
 	n.awaitScheduled(t)
-
-	// The previous chart had no such value, and let the pods share machines.
-	n.helm(t, "--set minMachines=0")
-	n.sh(t, `kubectl delete pod doubledutch-2 --force`)
-	n.awaitScheduled(t)
 }
 
 // addMachines creates Node objects, and the values file machines.yaml, which selects them.

@@ -12,29 +12,18 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/support/releases"
 )
 
-// The chart of this release has no minMachines, so an upgrade warns if its pods share a machine.
-const releaseWithoutMinMachines = "86c150c4"
-
-func TestUpgrade(t *testing.T) {
-	t.Parallel()
-	for _, release := range []string{releases.Previous, releaseWithoutMinMachines} {
-		t.Run(release, func(t *testing.T) { testUpgrade(t, release) })
-	}
-}
-
-// installRelease installs a release with its own chart, acquires a lock, and starts the load.
-func installRelease(t *testing.T, release string) *namespace {
-	previousImage := "registry.example/doubledutch:" + release
+// installPrevious installs the previous release with its own chart, acquires a lock, and starts the load.
+func installPrevious(t *testing.T) *namespace {
+	previousImage := "registry.example/doubledutch:" + releases.Previous
 	n := newNamespace(t)
 	repository, err := filepath.Abs(root)
 	must(t, err)
-	n.sh(t, `mkdir previous; git -C %q archive %s | tar -x -C previous`, repository, release)
+	n.sh(t, `mkdir previous; git -C %q archive %s | tar -x -C previous`, repository, releases.Previous)
 	source, binary := filepath.Join(n.dir, "previous"), filepath.Join(n.dir, "previous-doubledutch")
 	must(t, goBuild(source, binary, "./cmd/doubledutch"))
 	must(t, loadServerImage(previousImage, source, binary))
 
 	n.createSecrets(t)
-	n.follow(t, "tls")
 	n.sh(t, `echo '{image: "%s", tls: {secret: doubledutch-tls}, resources: {requests: {cpu: 10m}}}' >values.yaml
 		helm install doubledutch previous/deploy/helm -f values.yaml`, previousImage)
 	n.awaitMembers(t, 3)
@@ -43,18 +32,14 @@ func installRelease(t *testing.T, release string) *namespace {
 	return n
 }
 
-// testUpgrade installs a release, and upgrades the chart and the image one after the other, with a
-// values file that was written for that release's chart.
-func testUpgrade(t *testing.T, release string) {
-	n := installRelease(t, release)
+// TestUpgrade upgrades the chart and the image one after the other, with a values file that was
+// written for the previous release's chart.
+func TestUpgrade(t *testing.T) {
+	t.Parallel()
+	n := installPrevious(t)
 
 	n.unnoticed(t, "chart", func(t *testing.T) {
-		machines := n.machines(t)
-		notes := n.sh(t, `helm upgrade doubledutch deploy/helm -f values.yaml`)
-		wantsWarning := release == releaseWithoutMinMachines && sharesMachine(machines)
-		if strings.Contains(notes, "share a machine, and would fail together") != wantsWarning {
-			t.Errorf("the pods are on %v, and the notes say:\n%s", machines, notes)
-		}
+		n.sh(t, `helm upgrade doubledutch deploy/helm -f values.yaml`)
 		n.awaitMembers(t, 3)
 		n.cli(t, 0, "cluster wait --within=300s --linger=5s") // the preStop hook, in the previous image
 	})
@@ -69,7 +54,7 @@ func testUpgrade(t *testing.T, release string) {
 func TestHeldUpgrade(t *testing.T) {
 	t.Parallel()
 	const oldVersion = command.Version - 1
-	n := installRelease(t, releases.Held)
+	n := installPrevious(t)
 
 	n.unnoticed(t, "hold", func(t *testing.T) {
 		n.clusterVersion = oldVersion
@@ -84,7 +69,7 @@ func TestHeldUpgrade(t *testing.T) {
 	})
 	n.unnoticed(t, "rollback", func(t *testing.T) {
 		n.follow(t, "roll-back")
-		n.await(t, releases.Held, `kubectl get pod doubledutch-0 -o 'jsonpath={.spec.containers[0].image}'`)
+		n.await(t, releases.Previous, `kubectl get pod doubledutch-0 -o 'jsonpath={.spec.containers[0].image}'`)
 		n.awaitClusterVersion(t, oldVersion)
 	})
 	n.unnoticed(t, "finish", func(t *testing.T) {

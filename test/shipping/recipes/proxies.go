@@ -34,7 +34,7 @@ var (
 
 // path returns the path of the program, or "" if it is not installed.
 func (p Proxy) path() string {
-	// Debian installs some outside a user's PATH, and "make traefik" installs into bin.
+	// Debian installs some outside a user's PATH, and "tools/install traefik" installs into bin.
 	for _, name := range []string{"/usr/sbin/" + p.program, harness.InRepository("bin/traefik/bin/" + p.program), p.program} {
 		if path, err := exec.LookPath(name); err == nil {
 			return path

@@ -26,7 +26,7 @@ func TestTraefik(t *testing.T) { testProxy(t, Traefik) }
 // testProxy checks each requirement of "Reverse proxies" in docs/operate/server.md.
 func testProxy(t *testing.T, p Proxy) {
 	if p.IsOptionalAndMissing() {
-		t.Skip(`Traefik is not installed; "make traefik" installs it`)
+		t.Skip(`Traefik is not installed; "tools/install traefik" installs it`)
 	}
 	s := startSite(t)
 	proxy := s.startProxy(t, p)

@@ -64,7 +64,7 @@ func TestSingletonUnitReloadsAndStopsCleanly(t *testing.T) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
 		unit[key] = value
 	}
-	env := []string{"DOUBLEDUTCH_SERVER=" + document.Start(t, program).Address}
+	env := []string{"DOUBLEDUTCH_SERVER=http://" + document.Start(t, program).Address}
 	startUntil := func(output string) process {
 		p := start(t, env, strings.Fields(unit["ExecStart"])...)
 		harness.Eventually(t, output, func() bool { return strings.Contains(p.log.String(), output) })

@@ -1,4 +1,4 @@
-# An application that fills its thread pools, or is terminated in the middle of its work.
+# An application that fills its thread pools, blocks its event loop, or is terminated in the middle of its work.
 
 - name: renewal while the shared pools are full
   application: true
@@ -25,7 +25,17 @@
     - {op: fault, kind: silent}
     - {op: await_loss, lease: l}
 
-- name: SIGTERM releases nothing while a child process works
+- name: renewal while the event loop is blocked
+  application: true
+  idle: true
+  timed: true
+  steps:
+    - {op: acquire, lock: $a, ttl: 8, lease: l}
+    - {op: block, linger: 10}
+    - {op: check, lease: l}
+    - {op: rival, name: $a, want: held}
+
+- name: SIGTERM releases nothing
   application: true
   steps:
     - {op: terminate_during_work, name: $a, ttl: 3600, want: other, says: [cannot read from the driver]}

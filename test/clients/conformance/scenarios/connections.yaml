@@ -77,18 +77,27 @@
   timed: true
   steps:
     - {op: acquire, lock: $a, ttl: 9, wait: 60, lease: l}
+    # A renewal thread opens its own connection. While it starts, the event loop may make the first renewal.
+    - {op: responded, method: POST, path: /renew, status: 200}
+    - {op: fault}
+    - {op: responded, method: POST, path: /renew, status: 200}
+    - {op: fault}
     - {op: kill_connections, count: 4, kind: silent}
     - {op: responded, method: POST, path: /renew, status: 200}
     - {op: check, lease: l}
-    - {op: dead_requests, at_least: 1, at_most: 1}
+    # The thread and the event loop may each try one of their connections.
+    - {op: dead_requests, at_least: 1, at_most: 2}
 
+# The lock is granted during the silent poll, and must not expire before the waiter has fetched it. The waiter gives
+# up that poll after at most 5 seconds and a try timeout. The rest of the TTL is for a new connection, which is slow in
+# a new JVM.
 - name: waiter leaves a silent connection
   routes: *all
   servers: [healthy]
   timed: true
   steps:
     - {op: rival, name: $a}
-    - {op: acquire, lock: $a, ttl: 6, wait: -1, lease: l, background: true}
+    - {op: acquire, lock: $a, ttl: 15, wait: -1, lease: l, background: true}
     # A client may move a waiter to another connection after its first poll.
     - {op: responded, method: POST, status: 202}
     - {op: fault}

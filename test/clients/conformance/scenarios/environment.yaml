@@ -1,7 +1,7 @@
 # The client connects to 127.0.0.1:{port}, and the server requires an API key.
 
 - name: API key is sent to another spelling of the loopback address
-  env: ["DOUBLEDUTCH_SERVER=localhost:{port}", "DOUBLEDUTCH_API_KEY={api_key}"]
+  env: ["DOUBLEDUTCH_SERVER=http://localhost:{port}", "DOUBLEDUTCH_API_KEY={api_key}"]
   steps:
     - {op: acquire, lock: $a}
 

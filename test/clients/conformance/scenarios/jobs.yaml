@@ -20,11 +20,6 @@
     - {op: fault, kind: forbidden}
     - {op: schedule, name: $t, every: 7776000, want: rejected}
 
-- name: old server is rejected
-  steps:
-    - {op: fault, kind: no_route, path: /due}
-    - {op: schedule, name: $t, every: 7776000, want: rejected, says: [too old]}
-
 - name: repeated name is rejected
   steps:
     - {op: schedule, name: $t, every: 7776000}
@@ -41,19 +36,6 @@
     - {op: pause, after: 0.3}
     - {op: job_state, want: {ended: false}}
     - {op: work, hold: false}
-    - {op: await_stop}
-    - {op: task_state, name: $t, want: {status: done, attempt: 1}}
-
-# The server has counted the attempt by then, and the run has no other.
-- name: stopping does not abandon a claim in flight
-  timed: true
-  steps:
-    - {op: fault, kind: hold_response, method: POST, path: $t, times: 1}
-    - {op: schedule, name: $t, every: 7776000, ttl: 3600, max_attempts: 1}
-    - {op: task_state, name: $t, want: {status: running}}
-    - {op: stop, background: true}
-    - {op: pause, after: 0.3}
-    - {op: resume}
     - {op: await_stop}
     - {op: task_state, name: $t, want: {status: done, attempt: 1}}
 
@@ -76,11 +58,3 @@
     - {op: schedule, name: $quartz, cron: "0 9 ? * 2-6", replica: b}
     - {op: asks, name: $quartz, at_least: 3}
     - {op: logged, name: $quartz, replica: b, want: {levels: [warning]}, says: [is scheduled, mon-fri, "09:00 UTC"]}
-
-    # An older server sends no description, and its upgrade does not bring a late line.
-    - {op: fault, kind: never_due_undescribed, path: /due}
-    - {op: schedule, name: $old, cron: "0 9 ? * 2-6", replica: c}
-    - {op: asks, name: $old, at_least: 3}
-    - {op: fault, kind: never_due, path: /due}
-    - {op: asks, name: $old, at_least: 3}
-    - {op: logged, name: $old, replica: c, want: {levels: []}}

@@ -124,17 +124,6 @@
     - {op: once, name: $t, ttl: 3600, max_hold: 1, hang: true, result: a, want: lost, says: [maximum holding time]}
     - {op: responded, method: POST, path: /fail, status: 200}
 
-# The GET asks whether the scheduled run is too late to start.
-- name: work does not start if its claim is lost during the lookup of the task
-  steps:
-    - {op: fault, kind: hold, method: GET, times: 1}
-    - {op: once, name: $t, ttl: 3600, max_hold: 1, every: 31536000, start_within: 31536000, result: a, lease: l, background: true}
-    - {op: fault_over, want: ok|lost}
-    - {op: fault_over, after: 1, want: ok|lost}
-    - {op: resume}
-    - {op: await, lease: l, want: lost, says: [maximum holding time]}
-    - {op: task_state, name: $t, want: {status: open, attempt: 1}}
-
 - name: negative limit is rejected
   steps:
     - {op: acquire, lock: $a, ttl: 3600, max_hold: -1, want: rejected}

@@ -6,6 +6,11 @@
   timed: true
   steps:
     - {op: acquire, lock: $a, ttl: 9, wait: 60, lease: l}
+    # A renewal thread opens its own connection. While it starts, the event loop may make the first renewal.
+    - {op: responded, method: POST, path: /renew, status: 200}
+    - {op: fault}
+    - {op: responded, method: POST, path: /renew, status: 200}
+    - {op: fault}
     - {op: kill_connections, count: 4, kind: no_leader}
     - {op: responded, method: POST, path: /renew, status: 200}
     - {op: check, lease: l}

@@ -119,7 +119,7 @@
     - {op: await, lease: l, want: lost}
     - {op: complete, name: $t, key: "{key}"}
 
-# Below cluster version 10, the retry of a completion that has succeeded gets the same response.
+# The server remembers a completion without a record only for a while, and then responds to its retry in the same way.
 - name: rejected retry of a completion without a record has an unknown outcome
   steps:
     - {op: fault, kind: hold, path: /complete, times: 1}

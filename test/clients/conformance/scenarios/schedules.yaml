@@ -9,13 +9,7 @@
   steps:
     - {op: once, name: $t, overdue_after: 7200, result: a, want: rejected}
 
-# A client may read the task before and after its claim. Neither read decides whether the job runs.
-
-- name: late new job is skipped without reads
-  steps:
-    - {op: fault, kind: forbidden, method: GET}
-    - {op: once, name: $t, cron: "{late cron}", want: {ran: null}}
-    - {op: task_state, name: $t, want: {status: done, skipped: true, token: null}}
+# Only the server decides whether a run is too late to start.
 
 - name: late new job is skipped without a grant
   steps:
@@ -26,11 +20,10 @@
   steps:
     - {op: once, name: $t, cron: "{late cron}", keep: 3600, want: {ran: true}}
 
-- name: existing job runs without reads
+- name: late existing job runs
   steps:
     - {op: claim, name: $t, key: "{key}", cron: "{late cron}"}
     - {op: fail, name: $t, key: "{key}"}
-    - {op: fault, kind: forbidden, method: GET}
     - {op: once, name: $t, cron: "{late cron}", want: {ran: true}}
 
 - name: existing job runs after an outage
@@ -40,14 +33,17 @@
     - {op: fault, kind: no_leader, path: $t, times: 2}
     - {op: once, name: $t, cron: "{late cron}", want: {ran: true}}
 
-- name: job within its deadline runs without the second read
+- name: job within its deadline runs
   steps:
-    - {op: fault, kind: forbidden, method: GET}
     - {op: once, name: $t, cron: "{late cron}", start_within: 36000, result: a, want: {ran: true}}
-    - {op: responded, method: GET, status: 403}
 
-- name: job past its deadline is skipped without reads
+- name: job past its deadline is skipped
   steps:
-    - {op: fault, kind: forbidden, method: GET}
     - {op: once, name: $t, cron: "{late cron}", start_within: 3600, result: a, want: {ran: null}}
     - {op: task_state, name: $t, want: {status: done, skipped: true, token: null}}
+
+- name: claim needs no read
+  steps:
+    - {op: once, name: $new, cron: "{due cron}", ttl: 3600, result: a, want: {ran: true}}
+    - {op: once, name: $late, cron: "{late cron}", start_within: 36000, ttl: 3600, result: a, want: {ran: true}}
+    - {op: sent, method: GET, at_most: 0}

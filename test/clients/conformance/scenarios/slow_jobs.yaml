@@ -142,7 +142,7 @@
     - {op: await_stop}
     - {op: starts, at_most: 1}
 
-# The server has counted the attempt, and the run has no other. A try would give up after one request.
+# A try would give up after one request.
 - name: claim without a response is retried
   idle: true
   client: {try_timeout: 3}

@@ -13,7 +13,7 @@ try:
     from django_mysql.exceptions import TimeoutError
     from django_mysql.locks import Lock
 except ImportError:
-    missing("django-mysql: run make protocol-clients")
+    missing("django-mysql: run tools/install protocol-clients")
 
 
 def configuration(host, port):

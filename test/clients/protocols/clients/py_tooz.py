@@ -9,7 +9,7 @@ from check import check, missing
 try:
     from tooz import coordination
 except ImportError:
-    missing("tooz: run make protocol-clients")
+    missing("tooz: run tools/install protocol-clients")
 
 
 REDIS = sys.argv[1] == "redis"

@@ -7,7 +7,7 @@ from check import check, missing
 try:
     import walrus
 except ImportError:
-    missing("walrus: run make protocol-clients")
+    missing("walrus: run tools/install protocol-clients")
 
 
 def lock(host: str, port: int) -> None:

@@ -8,7 +8,7 @@ try:
     import redis
     import redis_lock
 except ImportError:
-    missing("python-redis-lock: run make protocol-clients")
+    missing("python-redis-lock: run tools/install protocol-clients")
 
 
 def lock(host, port):

@@ -9,7 +9,7 @@ try:
     import redis
     from redis.exceptions import LockError, LockNotOwnedError
 except ImportError:
-    missing("redis: run make protocol-clients")
+    missing("redis: run tools/install protocol-clients")
 
 
 def lock(host, port):

@@ -29,14 +29,14 @@ func TestJest(t *testing.T) {
 		"REAL_SERVER=" + realServer.URL,
 	}
 
-	// With --runInBand, the second file runs in the process that the first has left.
+	// With --runInBand, each file runs in the process that the previous one has left.
 	output, err := run(t, project, env, node, jest, "--runInBand", "--json", "--cacheDirectory", t.TempDir())
 	if err != nil {
 		t.Errorf("jest: %v", err)
 	}
 	var report struct{ NumPassedTests int }
-	if err := json.Unmarshal(output, &report); err != nil || report.NumPassedTests != 5 {
-		t.Errorf("%d tests passed, want 5 (%v)", report.NumPassedTests, err)
+	if err := json.Unmarshal(output, &report); err != nil || report.NumPassedTests != 6 {
+		t.Errorf("%d tests passed, want 6 (%v)", report.NumPassedTests, err)
 	}
 
 	output, err = run(t, project, env, program, "task", "ls", "--json")

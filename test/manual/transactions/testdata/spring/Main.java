@@ -1,14 +1,19 @@
 import io.github.doubledutch.DoubleDutch;
 import java.io.PrintStream;
+import java.util.List;
 import java.util.Scanner;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.context.ApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Import;
 
-/** Calls the example as a bean of Spring Boot, by the line protocol that doc.go describes. */
+/**
+ * Calls the example as a bean of Spring Boot, by the line protocol that doc.go describes. With the
+ * argument "wrong-order", it calls {@link LockInsideTransaction} instead.
+ */
 @EnableAutoConfiguration
-@Import(CounterService.class)
+@Import({CounterService.class, LockInsideTransaction.class})
 public class Main {
 	@Bean
 	DoubleDutch doubleDutch() {
@@ -19,19 +24,22 @@ public class Main {
 		PrintStream replies = System.out;
 		System.setOut(System.err); // for Spring's log
 		System.setProperty("spring.main.web-application-type", "none");
-		CounterService service = SpringApplication.run(Main.class).getBean(CounterService.class);
+		ApplicationContext context = SpringApplication.run(Main.class);
+		Runnable increment = List.of(args).contains("wrong-order")
+				? context.getBean(LockInsideTransaction.class)::increment
+				: context.getBean(CounterService.class)::increment;
 
 		Scanner requests = new Scanner(System.in);
 		while (requests.hasNextLine()) {
 			String request = requests.nextLine();
-			new Thread(() -> replies.println(respond(service, request))).start();
+			new Thread(() -> replies.println(respond(increment, request))).start();
 		}
 		System.exit(0);
 	}
 
-	private static String respond(CounterService service, String request) {
+	private static String respond(Runnable increment, String request) {
 		try {
-			service.increment();
+			increment.run();
 			return request;
 		} catch (RuntimeException error) {
 			error.printStackTrace();

@@ -1,6 +1,7 @@
-"""Calls the view through Django's request handler, with ATOMIC_REQUESTS."""
+"""Calls a view through Django's request handler, with ATOMIC_REQUESTS. An argument is the view's path."""
 
 import os
+import sys
 
 from django.core.wsgi import get_wsgi_application
 from django.test import RequestFactory
@@ -11,7 +12,7 @@ application = get_wsgi_application()
 
 
 def post() -> None:
-    response = application.get_response(RequestFactory().post("/"))
+    response = application.get_response(RequestFactory().post("/" + "".join(sys.argv[1:])))
     response.close()
     assert response.status_code == 200, response
 

@@ -12,3 +12,7 @@ class IncrementTest(TestCase):
         self.client.post("/")
 
         self.assertEqual(Counter.objects.get().value, 1)
+
+        # The test's own transaction is exempt, but the one of ATOMIC_REQUESTS is not.
+        self.assertRaisesRegex(RuntimeError, "would end before Django commits", self.client.post, "/wrong-order")
+        self.assertEqual(Counter.objects.get().value, 1)

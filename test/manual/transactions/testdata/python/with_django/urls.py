@@ -1,5 +1,5 @@
 from django.urls import path
 
-from .example import increment
+from . import example, wrong_order
 
-urlpatterns = [path("", increment)]
+urlpatterns = [path("", example.increment), path("wrong-order", wrong_order.increment)]

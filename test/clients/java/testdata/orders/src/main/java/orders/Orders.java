@@ -5,7 +5,6 @@ import io.github.doubledutch.Lease;
 import jakarta.servlet.http.HttpServletResponse;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
-import java.time.Duration;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.context.annotation.Bean;
@@ -21,7 +20,7 @@ public class Orders {
 
 	@Bean
 	DoubleDutch doubleDutch() {
-		return DoubleDutch.builder().shutdownTtl(Duration.ofSeconds(30)).build();
+		return DoubleDutch.connect();
 	}
 
 	@RestController
@@ -35,8 +34,23 @@ public class Orders {
 
 		@PostMapping("/orders")
 		void create(HttpServletResponse response) throws IOException, InterruptedException {
-			byte[] body = Integer.toString(nextNumber()).getBytes(StandardCharsets.UTF_8);
-			// The graceful shutdown waits for this method, but not for a response that Tomcat sends later.
+			respond(response, nextNumber());
+		}
+
+		/** Holds a second lock for as long as it waits for its number. */
+		@PostMapping("/batches")
+		void createBatch(HttpServletResponse response) throws IOException, InterruptedException {
+			int number;
+			try (Lease lease = dd.lock("batch")) {
+				number = nextNumber();
+				lease.check();
+			}
+			respond(response, number);
+		}
+
+		private static void respond(HttpServletResponse response, int number) throws IOException {
+			byte[] body = Integer.toString(number).getBytes(StandardCharsets.UTF_8);
+			// The graceful shutdown waits for the handler, but not for a response that Tomcat sends later.
 			response.setContentLength(body.length);
 			response.getOutputStream().write(body);
 			response.flushBuffer();

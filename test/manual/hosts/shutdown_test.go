@@ -1,0 +1,75 @@
+//go:build linux && clients
+
+package hosts
+
+import (
+	"net/http"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+)
+
+const shutdownPage = "docs/reference/client-shutdown.md"
+
+// testShutdownRecipe runs a recipe of the shutdown page, which acquires one lock and then prints
+// "working". At SIGTERM, it must release that lock and exit.
+func testShutdownRecipe(t *testing.T, command harness.Command) {
+	worker := startReplica(t, startServer(t), command)
+	worker.await(t, "the work starts", func() bool { return strings.Contains(worker.output.String(), "working") })
+
+	must(t, worker.Signal(syscall.SIGTERM))
+	harness.Eventually(t, "the worker exits", worker.IsGone)
+	checkReleasedOnce(t, worker)
+}
+
+func checkReleasedOnce(t *testing.T, r *replica) {
+	t.Helper()
+	if releases := r.count(http.MethodDelete); releases != 1 {
+		t.Errorf("the server has accepted %d releases, want 1; the process printed:\n%s", releases, r.output)
+	}
+}
+
+func TestPythonShutdownRecipes(t *testing.T) {
+	t.Parallel()
+
+	for _, mark := range []string{"sigterm-python", "sigterm-asyncio"} {
+		t.Run(mark, func(t *testing.T) {
+			t.Parallel()
+			testShutdownRecipe(t, pythonRecipe(t, mark))
+		})
+	}
+	t.Run("sigterm-python-election", func(t *testing.T) {
+		t.Parallel()
+		testLeaderFinishesItsJob(t, pythonRecipe(t, "sigterm-python-election"))
+	})
+}
+
+// testLeaderFinishesItsJob sends SIGTERM to a leader in the middle of a run of its job. It must
+// finish that run, and resign.
+func testLeaderFinishesItsJob(t *testing.T, command harness.Command) {
+	leader := startReplica(t, startServerWithDueRun(t, "shop/report"), command)
+	finish := leader.awaitWork(t)
+	leader.await(t, "it is elected", func() bool { return strings.Contains(leader.output.String(), "leading") })
+
+	must(t, leader.Signal(syscall.SIGTERM))
+	finish()
+	harness.Eventually(t, "the leader exits", leader.IsGone)
+
+	if runs := leader.count("complete"); runs != 1 {
+		t.Errorf("the leader has completed %d runs, want 1", runs)
+	}
+	checkReleasedOnce(t, leader)
+}
+
+// pythonRecipe returns the command that runs a recipe with the client's sources.
+func pythonRecipe(t *testing.T, mark string) harness.Command {
+	dir := copyApplication(t, "python/wsgi")
+	saveExample(t, shutdownPage, mark, dir+"/worker.py")
+
+	return harness.Command{
+		Argv: []string{installed(t, "bin/python/bin/python"), "-B", "-u", dir + "/worker.py"},
+		Env:  []string{"PYTHONPATH=" + harness.InRepository("clients/python")},
+	}
+}
