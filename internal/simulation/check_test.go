@@ -34,6 +34,7 @@ func (w *world) check() {
 		w.checkQueues(reads[lock], cs)
 	}
 	w.copies.verify(w)
+	w.numbered.verify(w)
 	w.oracle.checkRemainingLeases()
 	w.checkSessions()
 	w.checkTrees(byLock)

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"sync"
 	"testing"
 	"time"
 
@@ -9,6 +10,11 @@ import (
 
 // A follower has a batch in flight for about a millisecond, which faults at random times seldom hit.
 // The connection of a forwarded batch therefore also breaks by itself.
+//
+// The checks of L1 and L2 do not excuse these breaks, and allow a request one second. On a LAN, that is
+// enough for many breaks in a row, so each message is drawn separately. At a distance, the recovery from
+// one break takes about a dozen round trips, and a busy follower sends many parts in each. There, a
+// connection breaks by time, and never twice during one request.
 
 // forwardFault says when the connection of a forwarded batch breaks.
 type forwardFault int
@@ -20,8 +26,18 @@ const (
 	breaksAfterResponse
 )
 
-// The longest time that a request travels after its connection has broken.
-const longestStraggle = 100 * time.Millisecond
+const (
+	// The longest time that a request travels after its connection has broken.
+	longestStraggle = 100 * time.Millisecond
+	// The shortest time between two breaks at a distant follower.
+	shortestBreakInterval = 2 * time.Second
+)
+
+// breakSchedule says when the connections of distant followers break.
+type breakSchedule struct {
+	mu   sync.Mutex           // guards next
+	next map[string]time.Time // by the follower's address
+}
 
 // isForward reports whether an encoded request forwards commands.
 func isForward(request []byte) bool {
@@ -35,11 +51,29 @@ func (w *world) drawForwardFault(from, to string) forwardFault {
 	if from == to {
 		return breaksDuringRequest
 	}
-	if w.intN(1000) >= w.opts.brokenForwards {
+	if !w.breaksNow(from) {
 		return noForwardFault
 	}
 	w.count.add("broken forwards", 1)
 	return []forwardFault{breaksBeforeRequest, breaksDuringRequest, breaksAfterResponse}[w.intN(3)]
+}
+
+// breaksNow reports whether the connection of the message that a follower is forwarding breaks.
+func (w *world) breaksNow(follower string) bool {
+	perThousand := w.opts.brokenForwards
+	if perThousand == 0 || !w.opts.layout.isDistant() {
+		return w.intN(1000) < perThousand
+	}
+
+	w.breaks.mu.Lock()
+	defer w.breaks.mu.Unlock()
+	if time.Now().Before(w.breaks.next[follower]) {
+		return false
+	}
+	// The average addition is the time between breaks of a follower that forwards ten batches a second.
+	addition := w.between(0, 200*time.Second/time.Duration(perThousand))
+	w.breaks.next[follower] = time.Now().Add(shortestBreakInterval + addition)
+	return true
 }
 
 // straggle returns the delay of a request whose connection has broken. Half arrive before their sender
