@@ -6,11 +6,16 @@ import "slices"
 func (m *model) Explain(lock string, limit int) Explanation {
 	var explanation Explanation
 	var visited []string // sessions
-	if len(m.holders(lock)) == 0 {
+	var who *mClaim
+	switch {
+	case m.heldUp(lock):
+		who = m.waiters(lock)[0]
+	case len(m.holders(lock)) > 0:
+		who = m.holders(lock)[0]
+	default:
 		return explanation
 	}
 
-	who := m.holders(lock)[0]
 	for {
 		waiter := m.waitingFor(who)
 		if waiter == nil {
@@ -76,4 +81,14 @@ func (m *model) waitingFor(claim *mClaim) *mClaim {
 		}
 	}
 	return nil
+}
+
+// heldUp reports whether the first waiter of the lock could have it, but for its other locks.
+func (m *model) heldUp(lock string) bool {
+	waiters := m.waiters(lock)
+	if len(waiters) == 0 {
+		return false
+	}
+	head := waiters[0]
+	return len(head.group) > 0 && m.eligible(lock, head.mode, head.slots, head.take) && m.blockers(head) == nil
 }

@@ -16,10 +16,21 @@ type mLimit struct {
 	slots  uint32
 	per    time.Duration
 	paused bool
+	since  Time // when it was paused, or the cluster version first stored that
 }
 
 func (m *model) paused(lock string) bool {
 	return slices.ContainsFunc(m.limits, func(l mLimit) bool { return l.lock == lock && l.paused })
+}
+
+// PausedSince models Table.PausedSince.
+func (m *model) PausedSince(lock string) (Time, bool) {
+	for _, limit := range m.limits {
+		if limit.lock == lock && limit.paused && m.level >= command.VersionPauseTimes {
+			return limit.since, true
+		}
+	}
+	return 0, false
 }
 
 func (m *model) limit(lock string) uint32 {
@@ -91,7 +102,10 @@ func (m *model) putLimit(cmd *command.PutLimit) *Outcome {
 
 // newLimit returns the limit that cmd sets, or false if cmd is invalid.
 func (m *model) newLimit(cmd *command.PutLimit) (mLimit, bool) {
-	limit := mLimit{cmd.GetName(), cmd.GetSlots(), time.Duration(cmd.GetPer()), cmd.GetPause()}
+	limit := mLimit{cmd.GetName(), cmd.GetSlots(), time.Duration(cmd.GetPer()), cmd.GetPause(), m.now}
+	if since, ok := m.PausedSince(limit.lock); ok {
+		limit.since = since
+	}
 	slots, per, _ := m.kind(limit.lock)
 	if cmd.GetKeepPer() {
 		limit.per = per

@@ -21,11 +21,19 @@ func (w *world) sameOperatorViews() error {
 		if a != b || aok != bok {
 			return fmt.Errorf("expected wait for %q: %v %v, the model has %v %v", name, a, aok, b, bok)
 		}
+		since, paused := w.t.PausedSince(name)
+		if want, wantPaused := w.m.PausedSince(name); since != want || paused != wantPaused {
+			return fmt.Errorf("pause of %q: %v %v, the model has %v %v", name, since, paused, want, wantPaused)
+		}
 		for _, limit := range []int{1, 2, 10} {
 			if a, b := w.t.Explain(name, limit), w.m.Explain(name, limit); !reflect.DeepEqual(a, b) {
 				return fmt.Errorf("chain of %q: %+v, the model has %+v", name, a, b)
 			}
 		}
+	}
+	cut, isCut := w.t.HistoryCut(w.t.Now())
+	if want, wantCut := w.m.HistoryCut(w.t.Now()); cut != want || isCut != wantCut {
+		return fmt.Errorf("cut of the history: %v %v, the model has %v %v", cut, isCut, want, wantCut)
 	}
 	for _, at := range []Time{0, w.t.Now() / 2, w.t.Now(), w.t.Now() + 1e9} {
 		a, aok := w.t.Calendar(at)

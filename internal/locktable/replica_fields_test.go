@@ -40,6 +40,8 @@ var mayDiffer = map[string]string{
 	"grant.Table.gaps":        indexLayout,
 	"grant.extra.queueNumber": indexLayout,
 	"spent.Keys.index":        indexLayout,
+	"history.shares.heaps":    indexLayout,
+	"history.share.heapIndex": indexLayout,
 
 	"spent.Keys.chunks":         queueLayout,
 	"spent.Keys.head":           queueLayout,

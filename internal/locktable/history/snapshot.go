@@ -73,8 +73,11 @@ func (p *logEntry) record() *command.PastHold {
 	return record
 }
 
-// Restore adds the leases of a snapshot record.
-func (h *Log) Restore(record *command.HistoryRecord) error {
+// RestoreCut sets the time that Cut returns.
+func (h *Log) RestoreCut(cut grant.Time) { h.cut = cut }
+
+// Restore adds the leases of a snapshot record. accessTokenOf returns the access token of an owner.
+func (h *Log) Restore(record *command.HistoryRecord, accessTokenOf func(owner string) string) error {
 	if n := len(record.GetHolds()); n == 0 || n > chunkLen || h.n%chunkLen != 0 {
 		return errors.New("a history record has the wrong size")
 	}
@@ -108,7 +111,7 @@ func (h *Log) Restore(record *command.HistoryRecord) error {
 			}
 			lease.Cause = cause
 		}
-		h.Add(lease, math.MaxInt)
+		h.Add(lease, accessTokenOf(lease.Owner), math.MaxInt)
 	}
 	return nil
 }
