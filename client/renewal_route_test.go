@@ -1,0 +1,103 @@
+package client
+
+import (
+	"net/http"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+// renewalsAt applies the fault to the renewals at host a, and returns a function that lists the
+// hosts of all renewals so far.
+func (b *fixture) renewalsAt(atA fault) (hosts func() []string) {
+	var mu sync.Mutex
+	var seen []string
+	b.net.set(func(host string, req *http.Request) fault {
+		if !strings.HasSuffix(req.URL.Path, "/renew") {
+			return fault{}
+		}
+
+		mu.Lock()
+		defer mu.Unlock()
+		seen = append(seen, host)
+		if host == "a" {
+			return atA
+		}
+		return fault{}
+	})
+
+	return func() []string {
+		mu.Lock()
+		defer mu.Unlock()
+		return slices.Clone(seen)
+	}
+}
+
+func TestRenewalStartsWhereTheLastOneWasServed(t *testing.T) {
+	for name, test := range map[string]struct {
+		atA  fault
+		want []string
+	}{
+		"a healthy node": {fault{}, []string{"a", "a"}},
+		"a distant node": {fault{latency: 2 * leaderTimeout}, []string{"a", "a"}},
+		"a dead node":    {fault{refused: true}, []string{"a", "b", "b"}},
+		"a hung node":    {fault{blackHole: true}, []string{"a", "b", "b"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, b *fixture) {
+				c := b.client()
+				b.lock(c, "x", TTL(30*time.Second))
+				time.Sleep(11 * time.Second)
+
+				// The other requests leave a.
+				c.balancer.noteTimeout(c.balancer.endpoints[0])
+				c.balancer.noteResponse(c.balancer.endpoints[1])
+				c.balancer.leader.Store(c.balancer.endpoints[2])
+
+				hosts := b.renewalsAt(test.atA)
+				time.Sleep(24 * time.Second)
+				if got := hosts(); !slices.Equal(got, test.want) {
+					t.Errorf("the renewals went to %v, want %v", got, test.want)
+				}
+			})
+		})
+	}
+}
+
+func TestRenewalReturnsToAnIdleReservedConnection(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("this system has no connection pool")
+	}
+	for name, test := range map[string]struct {
+		failure           error
+		timedOut          bool
+		respondsMeanwhile bool
+		returns           bool
+	}{
+		"after a timeout":         {errTimeout, true, true, true},
+		"not to a silent node":    {errTimeout, true, false, false},
+		"not after its rejection": {&Problem{Code: "unavailable"}, true, true, false},
+		"not after other errors":  {errRefused, false, true, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			server, _ := countingServer(t, func(http.ResponseWriter, *http.Request) {})
+			c := clientFor(t, nil, server)
+			renewal := &request{method: http.MethodPost, path: "/renew", uselessAfter: never, retryTimeout: -1}
+			c.do(t.Context(), renewal, nil)
+
+			waiting := c.newCall(renewal, nil)
+			if test.respondsMeanwhile {
+				c.do(t.Context(), renewal, nil)
+			}
+			waiting.hadTimeout = test.timedOut
+			waiting.failures.set(c.balancer.endpoints[0], test.failure)
+
+			if got := waiting.preferredForRenewal() != nil; got != test.returns {
+				t.Errorf("the renewal returns: %v, want %v", got, test.returns)
+			}
+		})
+	}
+}
