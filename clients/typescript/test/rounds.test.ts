@@ -1,0 +1,44 @@
+// Tests that renewals start in rounds when many are due at once.
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { setImmediate as nextTurn } from "node:timers/promises";
+
+import { nodePlatform } from "../src/node/platform.js";
+import { ROUND_SIZE } from "../src/node/renewal-rounds.js";
+import { grantingAll, SimClient, World } from "./world.js";
+
+describe("the rounds of renewals", () => {
+	it("start one round in each turn of the event loop, in order", async () => {
+		const platform = nodePlatform(() => ({}));
+		const all = Array.from({ length: 2 * ROUND_SIZE + 1 }, (_, number) => number);
+		const started: number[] = [];
+
+		for (const number of all) platform.paceRenewal?.(() => started.push(number));
+
+		assert.equal(started.length, ROUND_SIZE);
+		await nextTurn();
+		assert.equal(started.length, 2 * ROUND_SIZE);
+		await nextTurn();
+		assert.deepEqual(started, all);
+	});
+
+	it("hold a renewal back until its turn, and send none for a lease that was released meanwhile", async () => {
+		const world = new World();
+		const requests: string[] = [];
+		const waiting: (() => void)[] = [];
+		const dd = new SimClient({ ...world.platform(grantingAll(requests)), paceRenewal: (start) => void waiting.push(start) });
+		const renewals = () => requests.filter((request) => request.endsWith("/renew"));
+		await world.run(dd.lock("kept"));
+		const released = await world.run(dd.lock("released"));
+
+		await world.run(world.sleep(15_000));
+		assert.equal(waiting.length, 2);
+		assert.deepEqual(renewals(), []);
+
+		await world.run(released.release());
+		for (const start of waiting) start();
+		await world.run(world.sleep(1));
+		assert.equal(renewals().length, 1);
+		assert.match(renewals()[0] ?? "", /kept/);
+	});
+});
