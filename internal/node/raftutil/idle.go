@@ -41,9 +41,22 @@ func (f *idleFollowers) record(id raft.ServerID, req *raft.AppendEntriesRequest,
 		if old, ok := f.LoadAndDelete(id); ok {
 			close(old.(*idleFollower).lost)
 		}
-	case onlyCommits(req):
+	case onlyCommits(req) && f.knowing(id, req) == nil:
+		// A pipeline has several equal requests in flight. holdBack may be watching the record of the
+		// first, which must therefore stay.
 		f.Store(id, &idleFollower{term: req.Term, index: req.PrevLogEntry, lost: make(chan struct{})})
 	}
+}
+
+// knowing returns the record of a follower that has acknowledged a request equal to req, or nil. req
+// only commits.
+func (f *idleFollowers) knowing(id raft.ServerID, req *raft.AppendEntriesRequest) *idleFollower {
+	known, _ := f.Load(id)
+	follower, ok := known.(*idleFollower)
+	if !ok || follower.term != req.Term || follower.index != req.PrevLogEntry {
+		return nil
+	}
+	return follower
 }
 
 // holdBack blocks for as long as req would tell the follower nothing new. It returns the
@@ -52,9 +65,8 @@ func (g *guard) holdBack(id raft.ServerID, req *raft.AppendEntriesRequest) *raft
 	if !onlyCommits(req) {
 		return req
 	}
-	known, _ := g.idle.Load(id)
-	follower, ok := known.(*idleFollower)
-	if !ok || follower.term != req.Term || follower.index != req.PrevLogEntry {
+	follower := g.idle.knowing(id, req)
+	if follower == nil {
 		return req
 	}
 
@@ -63,7 +75,7 @@ func (g *guard) holdBack(id raft.ServerID, req *raft.AppendEntriesRequest) *raft
 	if last, err := g.engine.log.LastIndex(); err == nil && last > req.PrevLogEntry {
 		return g.withNewConfiguration(req)
 	}
-	if g.engine.transfers.Load() > 0 {
+	if g.engine.isTransferring() {
 		return req
 	}
 
