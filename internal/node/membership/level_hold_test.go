@@ -127,6 +127,28 @@ func TestNodeThatHoldsClusterVersionDoesNotPoll(t *testing.T) {
 	})
 }
 
+// Only the leader can tell that no older node has been added since it asked the members.
+func TestFollowerDoesNotRaiseTheClusterVersion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := openHeldCluster(t, 2)
+		requireLevelStays(t, cluster, 2)
+		synctest.Wait() // the leader does not ask again until time passes
+
+		cluster.Intercept(func(response *command.PeerResponse) error {
+			if status := response.GetHello(); status != nil {
+				status.MaxLevel = 0
+			}
+			return nil
+		})
+		if err := cluster.Nodes["n2"].Membership.RaiseLevel(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		cluster.Intercept(nil)
+
+		requireLevelStays(t, cluster, 2)
+	})
+}
+
 func TestSingleServerFollowsItsMaximumAtEachStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		simulation := DirsInMemory()
