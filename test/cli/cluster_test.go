@@ -26,7 +26,7 @@ func TestClusterFlagErrorIsAUsageError(t *testing.T) {
 	doubledutch(t, "serve", "--join", "host1:7334").check(exitcode.Usage, "--join needs --cluster-listen")
 }
 
-// The image sets --insecure, which must not let strangers join.
+// The image sets --insecure, which must not let unauthenticated nodes join.
 func TestClusterNeedsTLSBeyondLoopback(t *testing.T) {
 	for name, flags := range map[string]string{
 		"to listen":    "--cluster-listen 0.0.0.0:0 --cluster-advertise 127.0.0.1:7334",

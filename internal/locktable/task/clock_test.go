@@ -144,7 +144,7 @@ func TestStepBackDoesNotUndoAResume(t *testing.T) {
 	s.call(j, success, time.Hour)
 }
 
-// earlyAtThree returns an hourly job whose run of 03:00 has succeeded at 00:10, like that of midnight.
+// earlyAtThree returns an hourly job whose run of 03:00 has succeeded at 00:10, like the run of midnight.
 func earlyAtThree(t *testing.T, keep time.Duration) (*story, job) {
 	s, j := newStory(t, command.Version), job{cron: hourly}
 	s.keep = keep
@@ -206,7 +206,7 @@ func TestEarlySuccessIsNeitherOverdueNorDueAtItsTime(t *testing.T) {
 	s.wantOverdue(true)
 }
 
-// In each row, the run of 03:00 succeeds at about 00:10, and that of 01:00 is missed.
+// In each row, the run of 03:00 succeeds at about 00:10, and the run of 01:00 is missed.
 func TestEarlySuccessCoversNoOtherRun(t *testing.T) {
 	j := job{cron: hourly}
 	for name, act := range map[string]func(*story){
