@@ -110,7 +110,10 @@ export interface LockInfo {
 	readonly expectedWaitMs: number;
 	/** The pending request to release the lock, if any. */
 	readonly asked: Ask | undefined;
-	/** The chain of locks and holders that the first holder is itself waiting for. */
+	/**
+	 * The chain of locks and holders that the first holder is itself waiting for. If the lock has
+	 * room, but its first waiter needs another lock, the chain starts at that waiter.
+	 */
 	readonly waitsFor: readonly WaitStep[];
 	/** The `waitsFor` chain contains a deadlock cycle. */
 	readonly waitsInCircle: boolean;

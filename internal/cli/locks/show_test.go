@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestStateNamesALockDelay(t *testing.T) {
@@ -20,6 +21,46 @@ func TestStateNamesALockDelay(t *testing.T) {
 		}
 		if got := lock.state(); !strings.HasSuffix(got, want) {
 			t.Errorf("%s: got %q, want it to end with %q", response, got, want)
+		}
+	}
+}
+
+func TestHeldUpLockIsNotShownAsFree(t *testing.T) {
+	for response, want := range map[string]string{
+		`{"held_up":true,"queue_length":2}`:                  "no holder, 2 waiting, held up by a waiter that needs another lock",
+		`{"held_up":true,"queue_length":2,"holder_count":1}`: "held, 2 waiting, held up by a waiter that needs another lock",
+		`{"held_up":true,"queue_length":2,"slots":5}`:        ", 2 waiting, held up by a waiter that needs another lock",
+	} {
+		var lock lockResponse
+		if err := json.Unmarshal([]byte(response), &lock); err != nil {
+			t.Fatal(err)
+		}
+		if got := lock.state(); !strings.HasSuffix(got, want) {
+			t.Errorf("%s: got %q, want it to end with %q", response, got, want)
+		}
+		if row := lock.cells(""); row[len(row)-1] != "2 (held up)" {
+			t.Errorf("%s: ls prints %q", response, row)
+		}
+		if status := lock.waitStatus("it", nil); !strings.Contains(status.Text, "held up") {
+			t.Errorf("%s: a waiter reads %q", response, status.Text)
+		}
+	}
+}
+
+func TestHistorySaysThatItWasCut(t *testing.T) {
+	const note = "\n\nThe history is full: the busiest clients' leases from before 2026-01-"
+	for response, isCut := range map[string]bool{
+		`{"name":"db"}`: false,
+		`{"name":"db","cut_before":"2026-01-15T12:00:00Z"}`:                       true,
+		`{"name":"db","cut_before":"2026-01-15T12:00:00Z","holds":[{"token":7}]}`: true,
+	} {
+		var history historyResponse
+		if err := json.Unmarshal([]byte(response), &history); err != nil {
+			t.Fatal(err)
+		}
+		var out strings.Builder
+		if err := history.print(&out, time.Time{}); err != nil || strings.Contains(out.String(), note) != isCut {
+			t.Errorf("%s: got %v and\n%s", response, err, &out)
 		}
 	}
 }

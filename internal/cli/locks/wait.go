@@ -107,6 +107,9 @@ func (l *lockResponse) waitStatus(subject string, position *dd.Place) WaitStatus
 	case l.paused():
 		text += ": paused by an operator (limit 0)"
 		fingerprint = text
+	case l.HeldUp:
+		text += ": " + heldUpText
+		fingerprint = text
 	case l.BlockedBy != nil:
 		text += ": blocked by " + blockerText(l.BlockedBy)
 		fingerprint = text
