@@ -132,7 +132,7 @@ func FromOutcome(outcome *locktable.Outcome) error {
 	case outcome.Code == locktable.Held:
 		apiErr.Held, apiErr.Detail = outcome, HeldDetail("", outcome)
 		return &apiErr
-	case outcome.Code == locktable.Deadlock:
+	case outcome.Code == locktable.Deadlock && outcome.Detail == "":
 		apiErr.Cycle, apiErr.Detail = outcome.Cycle, deadlockDetail(outcome.Cycle)
 		return &apiErr
 	case outcome.Code == locktable.Broken && outcome.Detail != "":

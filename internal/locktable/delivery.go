@@ -16,7 +16,7 @@ const MaxFirstTTL = time.Minute
 
 // claimOfRequest returns the claim of key if it still belongs to the given request, or nil.
 func (t *Table) claimOfRequest(key string, requestID uint64) *grant.Claim {
-	if claim := t.claimOf("", key); claim != nil && requestID != 0 && claim.RequestID() == requestID {
+	if claim := t.anyClaimOf("", key); claim != nil && requestID != 0 && claim.RequestID() == requestID {
 		return claim
 	}
 	return nil

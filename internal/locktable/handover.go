@@ -14,11 +14,14 @@ func (t *Table) handOver(cmd *command.HandOver) Outcome {
 		return invalid(err)
 	}
 
-	claim := t.claimOf(cmd.GetName(), cmd.GetKey())
+	claim := t.anyClaimOf(cmd.GetName(), cmd.GetKey())
 	call := sessionCall{number: cmd.GetRequest(), op: opHandOver, key: cmd.GetKey()}
 	return t.inSession(cmd.GetSession(), call, claim, func() Outcome {
 		if claim == nil || claim.Waiting() || claim.Lock().IsTask() {
 			return t.notHeld(cmd.GetKey())
+		}
+		if t.grants.IsStopping(claim) { // its holder has finished, but may not choose a successor
+			return t.releaseStopping(claim)
 		}
 		return t.handOverTo(claim, cmd.GetTo())
 	})

@@ -38,8 +38,8 @@ import (
 //     Done, or KeySpent if that lease has ended. If the key belongs to a claim that this Txn cannot
 //     have made, the outcome is KeyInUse.
 //  3. A lock with IfMetadata gets its current state as the condition, and keeps its change only if
-//     its first holder has that metadata. Outcome.MatchedLocks lists those that match. A match
-//     under another identity, or in a set, is a Conflict.
+//     its first holder has that metadata and is not stopping. Outcome.MatchedLocks lists those
+//     that match. A match under another identity, or in a set, is a Conflict.
 //  4. If a lock or a marker does not satisfy its condition, or the tickets of other transactions
 //     block a change, the outcome is Conflict. Outcome.Position counts those tickets.
 //  5. Each change must be possible, and all acquires together must fit the limits. A replaced lease
@@ -175,7 +175,7 @@ func (t *Table) matchMetadata(txn *command.Txn) (resolved *command.Txn, matched 
 		}
 
 		summary := t.Summary(item.GetName())
-		if summary.Holders == 0 || summary.Metadata != item.GetIfMetadata() {
+		if summary.Holders == 0 || summary.Stopping || summary.Metadata != item.GetIfMetadata() {
 			continue
 		}
 		if identityOf(summary.Owner) != identityOf(txn.GetOwner()) || summary.Set > 0 {
@@ -209,7 +209,7 @@ func (t *Table) retriedTxn(txn *command.Txn) (outcome Outcome, retry bool) {
 	key, _ := ParseKey(item.GetAcquire().GetKey())
 	claim := t.grants.Find(key)
 	switch {
-	case claim == nil && t.spent.Has(key):
+	case claim == nil && t.spent.Has(key), t.grants.IsStopping(claim):
 		return Outcome{Code: KeySpent}, true
 	case claim == nil:
 		return outcome, false

@@ -56,6 +56,9 @@ func (t *Table) admitTxnLock(txn *command.Txn, item *command.TxnLock, usage *txn
 	if item.GetHolders() > 0 {
 		holder = t.grants.Lock(item.GetName()).Holders().First()
 		changesLease := item.GetAcquire() != nil || item.GetRenewTtl() != 0 || item.GetRelease() > 0
+		if changesLease && t.grants.IsStopping(holder) {
+			return new(invalid(errors.New("the transaction changes a lease that is stopping")))
+		}
 		isForced := item.GetForceReason() != ""
 		if changesLease && !isForced && identityOf(ownerName(holder)) != identityOf(txn.GetOwner()) {
 			return new(invalid(errors.New("the transaction changes the lease of another identity without force")))
@@ -111,7 +114,8 @@ func (t *Table) checkReentry(txn *command.Txn, sessionID string, holder *grant.C
 func (t *Table) Replaceable(name string) bool {
 	lock := t.grants.Lock(name)
 	return lock != nil && lock.Holders().Len() > 0 && lock.Holders().First().SetSize() == 0 &&
-		lock.Per() == 0 && lock.DelayedUntil() == 0 && !lock.Paused() && !t.grants.Related(lock)
+		lock.Per() == 0 && lock.DelayedUntil() == 0 && !lock.Paused() && !t.grants.Related(lock) &&
+		!t.grants.IsStopping(lock.Holders().First())
 }
 
 // countInSession returns how many acquires of txn belong to a session.
