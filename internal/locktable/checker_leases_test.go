@@ -172,6 +172,9 @@ func (hc *historyChecker) ended(e Event, cmds []*command.Command) error {
 	}
 	delete(hc.live, me)
 
+	if h.isStopping && e.Kind != EventBroken {
+		return fmt.Errorf("a stopping lease did not end as broken")
+	}
 	if e.Kind == EventReleased {
 		return hc.released(e, h, cmds)
 	}

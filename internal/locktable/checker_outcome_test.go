@@ -14,7 +14,7 @@ import (
 
 // outcome checks one command's outcome, after the entry's events.
 func (hc *historyChecker) outcome(c *command.Command, o Outcome, events []Event) error {
-	if err := cmp.Or(hc.checkRenewedTerm(c, o), hc.taskOutcome(c, o, events)); err != nil {
+	if err := cmp.Or(hc.stopOutcome(c, o, events), hc.checkRenewedTerm(c, o), hc.taskOutcome(c, o, events)); err != nil {
 		return err
 	}
 	switch op := c.GetOp().(type) {

@@ -322,6 +322,11 @@ func (hc *historyChecker) checkDeadlock(a *command.Acquire, o Outcome) error {
 		if a.GetRequest() > 0 {
 			return nil // a stored reply
 		}
+		for _, h := range hc.live {
+			if h.isStopping && h.lock == a.GetName() && h.session == a.GetSession() {
+				return nil // a stopping lease is not reentrant
+			}
+		}
 		return fmt.Errorf("a deadlock without a cycle")
 	}
 

@@ -115,6 +115,10 @@ func (hc *historyChecker) taskEvent(e Event, cmds []*command.Command) error {
 		if err := hc.attemptEnded(x, e, cmds); err != nil {
 			return err
 		}
+	case EventTaskStopping:
+		if err := hc.stopping(taskKeyOf(e), e, cmds); err != nil {
+			return err
+		}
 	case EventTaskSettled:
 		if err := hc.settled(x, e, cmds); err != nil {
 			return err
@@ -378,7 +382,7 @@ func (hc *historyChecker) endReason(x *chkTask, h *chkLease, e Event, cmds []*co
 		return violation("S12", "no command reported this result")
 	case EventTaskLost:
 		hc.lost++
-		if !isReleasedByHolder(cmds, e.Key, h) {
+		if !isReleasedByHolder(cmds, e.Key, h) && !endsSessionsNow(cmds) {
 			return hc.checkExpiry(hc.termOf(h))
 		}
 	case EventTaskTakenBack:
@@ -413,9 +417,17 @@ func (hc *historyChecker) taskForgotten(x *chkTask, e Event, cmds []*command.Com
 		if !byOrder {
 			return violation("S12", "a running task was forgotten")
 		}
+		if !slices.ContainsFunc(cmds, func(c *command.Command) bool {
+			return c.GetForgetTask().GetName() == e.Lock && !c.GetForgetTask().GetStop()
+		}) {
+			return violation("S16", "a task was forgotten before its claimant had stopped")
+		}
 		delete(hc.live, taskKeyOf(e))
 		hc.spend(e.Key)
 	}
+	byOrder = byOrder || hc.tasksToDelete[e.Lock]
+	delete(hc.tasksToDelete, e.Lock)
+
 	keep := x.terms.GetKeep()
 	byTime := x.ran && x.status >= TaskDone && keep >= 0 && x.lastRun.Add(time.Duration(max(keep, x.terms.GetAtLeast()))) <= hc.now
 	revoked := x.status == TaskOpen && x.attempts == 0 && x.revision == 0

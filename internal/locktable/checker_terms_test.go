@@ -80,14 +80,19 @@ func (hc *historyChecker) checkDeadline(guarantee string, deadline Time, ttl tim
 }
 
 // termOf returns the term of a lease. In a session, that is the session's, or none once it has ended.
+// The session no longer extends a stopping lease whose holder has been told.
 func (hc *historyChecker) termOf(h *chkLease) chkTerm {
 	if h.session == "" {
 		return h.term
 	}
-	if s := hc.sessions[h.session]; s != nil {
-		return *s
+	session := hc.sessions[h.session]
+	switch {
+	case session == nil:
+		return chkTerm{}
+	case h.termWhenTold != nil && h.termWhenTold.deadline < session.deadline:
+		return *h.termWhenTold
 	}
-	return chkTerm{}
+	return *session
 }
 
 // checkExpiry checks S5 and S6 for a lease or a session that has just expired.

@@ -94,6 +94,11 @@ func (m *model) numbered(sessionID string, request uint64, op, key string, apply
 		return outcome
 	}
 
+	if stored.code == Renewed && m.claim(key).isStopping() {
+		session.replies = slices.DeleteFunc(session.replies, func(r mReply) bool { return r.request == request })
+		return m.numbered(sessionID, request, op, key, apply)
+	}
+
 	switch stored.code {
 	case Renewed:
 		return Outcome{Code: Renewed, TTL: session.ttl, Deadline: session.deadline}
@@ -194,7 +199,7 @@ func (m *model) grantKey(cmd *command.Acquire) Outcome {
 		return Outcome{Code: KeyInUse}
 	}
 
-	if cmd.GetSession() != "" && m.session(cmd.GetSession()) == nil {
+	if cmd.GetSession() != "" && m.usableSession(cmd.GetSession()) == nil {
 		return m.noSession(cmd.GetSession())
 	}
 	return m.enter(cmd)
@@ -213,6 +218,9 @@ func (m *model) retriedAcquire(claim *mClaim, cmd *command.Acquire) Outcome {
 		return Outcome{Code: KeyInUse}
 	}
 
+	if claim.isStopping() {
+		return m.notHeld(claim.key)
+	}
 	if claim.held {
 		if claim.requestID != cmd.GetRequestId() { // otherwise the client has not seen the grant yet
 			m.setRequestID(claim, 0)
@@ -304,6 +312,9 @@ func (m *model) textWith(lock string) uint64 {
 	}
 	for _, claim := range m.claims {
 		size += len(claim.owner) + len(claim.metadata) + m.setText(claim) + mPermitText(claim.take)
+		if claim.stop != nil {
+			size += len(claim.stop.By) + len(claim.stop.Reason)
+		}
 	}
 	for _, task := range m.tasks {
 		size += task.taskText()
@@ -343,6 +354,10 @@ func (m *model) enter(cmd *command.Acquire) Outcome {
 	switch {
 	case m.checkFit(lock, cmd) != nil:
 		return *m.checkFit(lock, cmd)
+	case own != nil && m.hasStoppingLease(session, lock) && cmd.GetWait() == 0:
+		return m.heldOutcome(cmd)
+	case own != nil && m.hasStoppingLease(session, lock):
+		return Outcome{Code: Deadlock}
 	case own != nil && own.mode != cmd.GetMode():
 		return Outcome{Code: ModeMismatch}
 	case !m.known(lock) && m.Stats().Locks >= int(m.settings.GetMaxLocks()):
@@ -421,6 +436,14 @@ func (m *model) releaseCommand(cmd *command.Release) Outcome {
 		if claim == nil || cmd.GetRequest() > 0 && claim.session != cmd.GetSession() {
 			return m.notHeld(cmd.GetKey())
 		}
+		if claim.isStopping() {
+			outcome := m.releaseStopping(claim)
+			if reportsUsage(cmd) {
+				outcome.Released = m.redeem(cmd.GetKey(), used)
+			}
+			return outcome
+		}
+
 		for _, member := range claim.all() {
 			if permits, reported := used[member.lock]; reported {
 				m.applyUsage(member, permits)
@@ -430,17 +453,6 @@ func (m *model) releaseCommand(cmd *command.Release) Outcome {
 	})
 	outcome.Released = max(outcome.Released, recorded)
 	return outcome
-}
-
-// endSessions ends all shared sessions: the model has no access tokens.
-func (m *model) endSessions() Outcome {
-	all := slices.SortedFunc(slices.Values(m.sessions), func(a, b *mSession) int {
-		return cmp.Compare(a.id, b.id)
-	})
-	for _, session := range all {
-		m.endSession(session, EventExpired)
-	}
-	return Outcome{Code: Ended, Released: len(all)}
 }
 
 // claimLimitReached reports whether holders and waiters together have reached their limit.
@@ -468,7 +480,8 @@ func (m *model) renewCommand(cmd *command.Renew) Outcome {
 
 func (m *model) renew(cmd *command.Renew) Outcome {
 	claim := m.claimOn(cmd.GetKey(), cmd.GetName())
-	if claim == nil || !claim.held || cmd.GetRequest() > 0 && claim.session != cmd.GetSession() {
+	m.tellHolder(m.claim(cmd.GetKey()))
+	if claim == nil || !claim.held || claim.isStopping() || cmd.GetRequest() > 0 && claim.session != cmd.GetSession() {
 		return m.notHeld(cmd.GetKey())
 	}
 	return m.renewClaim(claim, cmd.GetTtl())
@@ -476,7 +489,7 @@ func (m *model) renew(cmd *command.Renew) Outcome {
 
 func (m *model) confirm(cmd *command.Renew) Outcome {
 	claim := m.claimOn(cmd.GetKey(), cmd.GetName())
-	if claim == nil || !claim.held {
+	if claim == nil || !claim.held || claim.isStopping() {
 		return Outcome{Code: NotHeld}
 	}
 	m.setRequestID(claim, 0)
@@ -490,7 +503,7 @@ func (m *model) replaceMetadata(cmd *command.Renew) *Outcome {
 	switch {
 	case !m.okText("", metadata):
 		return &mInvalid
-	case metadata == "" || claim == nil || !claim.held:
+	case metadata == "" || claim == nil || !claim.held || claim.isStopping():
 	case cmd.GetSession() != "" || claim.session != "" || claim.group != nil || m.onTask(claim):
 		return &mInvalid
 	case len(metadata) > len(claim.metadata) &&
@@ -535,18 +548,18 @@ func (m *model) renewSessionCommand(cmd *command.RenewSession) Outcome {
 	}
 
 	renew := func() Outcome { return m.renewSession(cmd) }
-	if m.session(cmd.GetId()) == nil {
+	if m.usableSession(cmd.GetId()) == nil {
 		return renew() // only shared sessions store replies
 	}
 	return m.numbered(cmd.GetId(), cmd.GetRequest(), "renew session", cmd.GetId(), renew)
 }
 
 func (m *model) renewSession(cmd *command.RenewSession) Outcome {
-	if session := m.session(cmd.GetId()); session != nil {
+	if session := m.usableSession(cmd.GetId()); session != nil {
 		return m.renewLease(&session.ttl, &session.deadline, cmd.GetTtl())
 	}
 
-	if claim := m.claim(cmd.GetId()); claim != nil && claim.session == "" && claim.held {
+	if claim := m.claim(cmd.GetId()); claim != nil && claim.session == "" && claim.held && !claim.isStopping() {
 		m.setRequestID(claim, 0)
 		outcome := m.renewLease(&claim.ttl, &claim.deadline, cmd.GetTtl())
 		outcome.Ask = m.askOfHold(claim)
@@ -560,6 +573,9 @@ func (m *model) endSessionCommand(cmd *command.EndSession) Outcome {
 		return Outcome{Code: Ended, Released: m.endSession(session, EventReleased)}
 	}
 	if claim := m.claim(cmd.GetId()); claim != nil && claim.session == "" {
+		if claim.isStopping() {
+			return m.releaseStopping(claim)
+		}
 		return Outcome{Code: Ended, Released: m.endClaims([]*mClaim{claim}, EventReleased, nil)}
 	}
 	return Outcome{Code: NoSession}
@@ -575,7 +591,7 @@ func (m *model) firstDeadline(claim *mClaim) Time {
 
 func (m *model) deliver(cmd *command.Deliver) Outcome {
 	claim := m.claim(cmd.GetKey())
-	if claim == nil || !claim.held {
+	if claim == nil || !claim.held || claim.isStopping() {
 		return Outcome{Code: NotHeld}
 	}
 
@@ -616,6 +632,11 @@ func (m *model) rollBack(key string, requestID uint64, takesLease func(*mClaim) 
 		return Outcome{Code: Done}
 	}
 
+	if claim.isStopping() {
+		m.releaseStopping(claim)
+		return Outcome{Code: Done}
+	}
+
 	m.drop(claim)
 	if m.onTask(claim) && claim.held {
 		m.endAttempt(claim, EventTaskTakenBack)
@@ -648,14 +669,14 @@ func (m *model) openSession(cmd *command.OpenSession) Outcome {
 	if !okKey(id) || !m.okTTL(cmd.GetTtl(), false) || !m.okText(cmd.GetOwner(), cmd.GetMetadata()) {
 		return mInvalid
 	}
-	if session := m.session(id); session != nil {
+	if session := m.usableSession(id); session != nil {
 		return Outcome{Code: Opened, TTL: session.ttl, Deadline: session.deadline}
 	}
 
 	switch {
 	case m.claim(id) != nil:
 		return Outcome{Code: KeyInUse}
-	case m.isSpent(id):
+	case m.isSpent(id), m.session(id) != nil:
 		return Outcome{Code: KeySpent}
 	case len(m.sessions) >= int(m.settings.GetMaxSessions()):
 		return Outcome{Code: TooManySessions}

@@ -94,7 +94,7 @@ func (m *model) matchMetadata(txn *command.Txn) (resolved *command.Txn, matched 
 		holders := m.holders(item.GetName())
 		change := m.version(item.GetName()).Condition(item.GetName(), false, false)
 		resolved.Locks[i] = change
-		if len(holders) == 0 || holders[0].metadata != item.GetIfMetadata() {
+		if len(holders) == 0 || holders[0].isStopping() || holders[0].metadata != item.GetIfMetadata() {
 			continue
 		}
 

@@ -69,9 +69,15 @@ func (m *model) endClaims(claims []*mClaim, kind EventKind, session *mSession) i
 
 	released := 0
 	var touched []string
+	ending, cause := kind, m.cause
 	for _, claim := range claims {
 		if claim != claim.all()[0] {
 			continue
+		}
+
+		kind, m.cause = ending, cause
+		if mark := claim.mark(); mark != nil && !m.onTask(claim) && ending != EventBroken {
+			kind, m.cause = EventBroken, mCause{mark.By, mark.Reason}
 		}
 
 		m.drop(claim)
@@ -105,6 +111,7 @@ func (m *model) endClaims(claims []*mClaim, kind EventKind, session *mSession) i
 		}
 	}
 
+	m.cause = cause
 	if session != nil {
 		m.spend(mSpent{key: session.id})
 	}

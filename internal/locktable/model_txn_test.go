@@ -33,6 +33,7 @@ func (m *model) conditional(cmd *command.Conditional) Outcome {
 		case holder.metadata != cmd.GetMetadata() ||
 			holder.session != "" ||
 			holder.group != nil ||
+			holder.isStopping() ||
 			mIdentity(holder.owner) != cmd.GetIdentity():
 		case holder.key == acquire.GetKey():
 			return m.acquire(acquire)
@@ -65,6 +66,7 @@ func (m *model) version(name string) (version LockVersion) {
 		return version
 	}
 
+	version.Blocked = holders[0].isStopping()
 	version.Token = holders[0].token
 	_, version.Deadline = m.ttlAndDeadline(holders[0])
 	return version
@@ -180,7 +182,7 @@ func (m *model) attemptTxn(txn *command.Txn) Outcome {
 	if len(acquires) > 0 {
 		item := acquires[0]
 		switch claim := m.claim(item.GetAcquire().GetKey()); {
-		case claim == nil && m.isSpent(item.GetAcquire().GetKey()):
+		case claim == nil && m.isSpent(item.GetAcquire().GetKey()), claim.isStopping():
 			return Outcome{Code: KeySpent}
 		case claim == nil:
 		case !claim.held || claim.group != nil || m.onTask(claim) || claim.lock != item.GetName():
@@ -230,6 +232,9 @@ func (m *model) rejectTxnLock(txn *command.Txn, item *command.TxnLock) *Outcome 
 	name := item.GetName()
 	holders := m.holders(item.GetName())
 	changes := item.GetAcquire() != nil || item.GetRenewTtl() > 0 || item.GetRelease() > 0
+	if len(holders) > 0 && changes && holders[0].isStopping() {
+		return &mInvalid
+	}
 	if len(holders) > 0 &&
 		changes &&
 		item.GetForceReason() == "" &&

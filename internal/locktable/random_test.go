@@ -444,12 +444,15 @@ func TestRandom(t *testing.T) {
 		seen.setGrants, seen.setWaits, seen.poolWaits, seen.deadlocks)
 	t.Logf("%d leases broken, %d handed over, %d asks, %d history records checked, %d clock readings", seen.broken, seen.handedOver,
 		seen.asked, seen.checkedRecords, seen.readings)
+	t.Logf("%d leases and task claims stopped; %d leases were then released, and %d expired",
+		seen.stopped, seen.releasedWhileStopping, seen.expiredWhileStopping)
 	t.Logf("tasks: %d claims, %d finished, %d lost (%d unknown then), %d waits ended",
 		seen.claimed, seen.finished, seen.lost, seen.unknown, seen.waitsEnded)
 	for _, n := range []int{
 		seen.grants, seen.reentrant, seen.expired, seen.timedOut, seen.cancelled, seen.duplicates, seen.setGrants, seen.setWaits,
 		2 * seen.deadlocks, seen.broken, seen.handedOver, seen.asked, seen.checkedRecords, seen.readings, seen.claimed, seen.waitsEnded,
 		seen.finished, seen.lost, seen.unknown, 2 * seen.poolWaits, seen.checkedRenewals, seen.checkedProgress,
+		seen.stopped, seen.releasedWhileStopping, seen.expiredWhileStopping,
 	} {
 		if n < done/1000 {
 			t.Errorf("low coverage: a counter reached only %d in %d steps", n, done)
@@ -503,6 +506,9 @@ func (hc *historyChecker) add(o *historyChecker) {
 	hc.finished += o.finished
 	hc.lost += o.lost
 	hc.unknown += o.unknown
+	hc.stopped += o.stopped
+	hc.releasedWhileStopping += o.releasedWhileStopping
+	hc.expiredWhileStopping += o.expiredWhileStopping
 }
 
 // rapidChooser draws from rapid, which shrinks a failure to a small one.

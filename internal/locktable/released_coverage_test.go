@@ -32,7 +32,7 @@ var lastOf = map[uint32]struct {
 	9:  {Conflict, EventTaskOutdated},
 	10: {Conflict, EventTaskOutdated},
 	11: {Conflict, EventTaskOutdated},
-	12: {Conflict, EventTaskOutdated},
+	12: {Conflict, EventTaskStopping},
 }
 
 // level5Fields are the fields that level 5 added to existing commands.

@@ -75,9 +75,9 @@ func showOutcome(o Outcome) string {
 	case Opened:
 		return fmt.Sprintf("opened until=%s\n", secs(int64(o.Deadline)))
 	case Released:
-		return fmt.Sprintf("released %d\n", o.Released)
+		return fmt.Sprintf("released %d%s\n", o.Released, stoppingUntil(o.Deadline))
 	case Ended:
-		return fmt.Sprintf("ended released=%d\n", o.Released)
+		return fmt.Sprintf("ended released=%d%s\n", o.Released, stoppingUntil(o.Deadline))
 	case Deadlock:
 		if o.Cycle != nil {
 			return "deadlock: " + showChain(o.Cycle) + "\n"
@@ -101,10 +101,16 @@ func showOutcome(o Outcome) string {
 		if o.Token > 0 {
 			return fmt.Sprintf("done token=%d\n", o.Token)
 		}
+		if o.Deadline > 0 {
+			return "done" + stoppingUntil(o.Deadline) + "\n"
+		}
 		if o.Holder != nil {
 			return fmt.Sprintf("done, asked the holder of token %d\n", o.Holder.Token)
 		}
 	case Broken:
+		if o.Released > 0 {
+			return "broken " + o.Detail + ", usage recorded\n"
+		}
 		return strings.TrimSpace("broken "+o.Detail) + "\n"
 	case Invalid:
 		if o.Detail == "" {
@@ -179,7 +185,7 @@ func showEvent(e Event) string {
 		return fmt.Sprintf("withdrawn %s%s\n", what, waited(int64(e.Waited)))
 	case EventTimedOut:
 		return fmt.Sprintf("timed-out %s%s%s\n", what, waited(int64(e.Waited)), expected(e.Expected))
-	case EventBroken, EventHandedOver, EventAsked:
+	case EventBroken, EventStopping, EventHandedOver, EventAsked:
 		return showEventCause(e)
 	case EventSuperseded:
 		return fmt.Sprintf("superseded %s request-id=%d\n", what, e.RequestID)
@@ -220,7 +226,7 @@ func (s *script) show(what string) string {
 	}
 	for _, h := range l.Holders {
 		fmt.Fprintf(&b, "holder%s token=%d since=%s until=%s%s\n",
-			named(h.Owner, h.Metadata), h.Token, secs(int64(h.Since)), secs(int64(h.Deadline)), kind(h.Mode, h.Slots)+permits(h.Permits)+inSet(h.Set))
+			named(h.Owner, h.Metadata), h.Token, secs(int64(h.Since)), secs(int64(h.Deadline)), kind(h.Mode, h.Slots)+permits(h.Permits)+inSet(h.Set)+showMark(h.Stopping))
 	}
 	for _, w := range l.Waiters {
 		until := secs(int64(w.WaitUntil))

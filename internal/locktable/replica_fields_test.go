@@ -72,8 +72,6 @@ func (p place) isLeftOver() bool {
 	switch p.field {
 	case "grant.Claim.awaitsDelivery", "grant.extra.waitUntil", "grant.extra.rank":
 		return !p.claim.Waiting()
-	case "grant.Claim.deadline": // a lease in a session has the session's deadline
-		return !p.claim.Waiting() && p.claim.Session() != nil
 	}
 	return false
 }
@@ -194,14 +192,18 @@ func contentOf(tree reflect.Value) reflect.Value {
 	return reflect.ValueOf(content)
 }
 
-// entriesOf returns the entries of a map. A key that is a lock is replaced by the lock's name.
+// entriesOf returns the entries of a map. A key that is a lock is replaced by the lock's name, and
+// one that is a claim by its lock key.
 func entriesOf(m reflect.Value) map[any]reflect.Value {
 	entries := map[any]reflect.Value{}
 	for key, value := range m.Seq2() {
-		if l, ok := key.Interface().(*grant.Lock); ok {
-			entries[l.Name()] = value
-		} else {
-			entries[key.Interface()] = value
+		switch key := key.Interface().(type) {
+		case *grant.Lock:
+			entries[key.Name()] = value
+		case *grant.Claim:
+			entries[key.Key()] = value
+		default:
+			entries[key] = value
 		}
 	}
 	return entries

@@ -20,7 +20,10 @@ func (p *options) operatorCommand(verb string, word func(int) string) *command.C
 	case "break":
 		return command.FromBreak(&command.Break{
 			Name: word(0), UpToToken: p.number("token"), OnlyToken: p.number("only-token"), Owner: p.take("owner"), Reason: p.text("reason"),
+			Stop: word(1) == "stop",
 		})
+	case "end-sessions":
+		return command.FromEndSessions(&command.EndSessions{AccessToken: p.take("of"), Now: word(0) == "now", After: p.take("after")})
 	case "hand-over":
 		return command.FromHandOver(&command.HandOver{
 			Key: pad(word(0)), Name: word(1), To: p.take("to"), Session: pad(p.take("session")), Request: p.number("request"),
@@ -134,8 +137,24 @@ func showEventCause(e Event) string {
 	switch e.Kind {
 	case EventBroken:
 		return fmt.Sprintf("broken %s %s token=%d held=%s%s\n", unpad(e.Key), e.Lock, e.Token, secs(int64(e.HeldFor)), order)
+	case EventStopping:
+		return fmt.Sprintf("stopping %s %s token=%d%s\n", unpad(e.Key), e.Lock, e.Token, order)
 	case EventHandedOver:
 		return fmt.Sprintf("handed-over %s %s token=%d held=%s%s\n", unpad(e.Key), e.Lock, e.Token, secs(int64(e.HeldFor)), order)
 	}
 	return fmt.Sprintf("asked %s token=%d until=%s%s\n", e.Lock, e.Token, secs(int64(e.Deadline)), order)
+}
+
+func stoppingUntil(deadline Time) string {
+	if deadline == 0 {
+		return ""
+	}
+	return " stopping-until=" + secs(int64(deadline))
+}
+
+func showMark(mark *Stop) string {
+	if mark == nil {
+		return ""
+	}
+	return " stopping" + showCause(mark.By, mark.Reason)
 }

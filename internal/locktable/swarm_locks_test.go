@@ -76,6 +76,7 @@ func (s *swarm) operator() *command.Command {
 	return pick(s.rng, []*command.Command{
 		command.FromBreak(&command.Break{Name: s.lock(), UpToToken: token, Owner: s.owner(), Reason: s.text()}),
 		command.FromBreak(&command.Break{Name: s.lock(), OnlyToken: token, Owner: s.owner(), Reason: s.text()}),
+		command.FromBreak(&command.Break{Name: name, UpToToken: token, Owner: s.owner(), Reason: s.text(), Stop: true}),
 		command.FromAsk(&command.Ask{Name: name, Owner: s.owner(), Reason: s.text(), Within: s.ticks(3)}),
 		command.FromHandOver(&command.HandOver{Name: name, Key: key, To: s.text(), Session: session, Request: request}),
 	})

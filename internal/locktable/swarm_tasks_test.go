@@ -108,7 +108,7 @@ func (s *swarm) settleTask() *command.Command {
 
 func (s *swarm) forgetTask() *command.Command {
 	name := s.task()
-	return command.FromForgetTask(&command.ForgetTask{Name: name, Token: s.table.tasks.Describe(name).Token})
+	return command.FromForgetTask(&command.ForgetTask{Name: name, Token: s.table.tasks.Describe(name).Token, Stop: s.rng.Intn(2) == 0})
 }
 
 func (s *swarm) controlTask() *command.Command {

@@ -340,7 +340,7 @@ func (s *swarm) sessionCommand() *command.Command {
 	return pick(s.rng, []*command.Command{
 		command.FromRenewSession(&command.RenewSession{Id: id, Ttl: s.ticks(9) - s.tick, Request: s.sequenceNumber()}),
 		command.FromEndSession(&command.EndSession{Id: id}),
-		command.FromEndSessions(&command.EndSessions{AccessToken: s.identity(), After: maybe(s, "pages", id)}),
+		command.FromEndSessions(&command.EndSessions{AccessToken: s.identity(), After: maybe(s, "pages", id), Now: s.rng.Intn(2) == 0}),
 	})
 }
 
