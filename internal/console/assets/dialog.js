@@ -1,5 +1,9 @@
 // The dialog in which the user confirms an action, and its fields.
-import { focusByKey, h, replace } from "./dom.js";
+import { ApiError } from "./api.js";
+import { focusByKey, h, replace, visibleProse } from "./dom.js";
+
+/** How long a dialog waits for the response, in ms. The user cannot close it meanwhile. */
+const responseTimeout = 30000;
 
 /**
  * @typedef {object} Action
@@ -8,29 +12,43 @@ import { focusByKey, h, replace } from "./dom.js";
  * @property {HTMLElement[]} fields
  * @property {string} button the label of the button that confirms
  * @property {boolean} [danger]
- * @property {(values: Record<string, string>) => Promise<string>} send returns a success message
+ * @property {(values: Record<string, string>, signal: AbortSignal) => Promise<string>} send returns
+ *   a success message
  */
 
 /**
- * Asks the user to confirm an action. The dialog stays open to show the result or the error.
+ * Asks the user to confirm an action. A request that has been sent cannot be cancelled, so the
+ * dialog then stays open until it has shown the outcome, even if the user leaves the view or is
+ * signed out.
  * @param {Action} action
- * @param {() => void} done called if the action succeeds
+ * @param {() => void} done called when the outcome is shown, to refresh the view
  */
 export function confirmAction(action, done) {
   const message = h("p", { role: "status", class: "wrap" });
   const button = h("button", { class: action.danger ? "danger" : "primary" }, action.button);
   const close = h("button", { type: "button", onclick: () => dialog.close() }, "Cancel");
-  const affected = action.affected.map((line) => h("li", { class: "wrap" }, line));
+  const affected = h(
+    "ul",
+    {},
+    action.affected.map((line) => h("li", { class: "wrap" }, line)),
+  );
   const form = h(
     "form",
     { onsubmit: submit },
     h("h2", { id: "action" }, action.title),
-    h("ul", {}, affected),
+    affected,
     action.fields,
     message,
     h("div", { class: "row" }, button, close),
   );
   const dialog = h("dialog", { "aria-labelledby": "action" }, form);
+  let isSending = false;
+
+  /** Leaves only the title and the outcome, so that the request cannot be sent again. */
+  function removeForm() {
+    for (const element of [affected, ...action.fields, button]) element.remove();
+    replace(close, "Close");
+  }
 
   /** @param {Event} event */
   async function submit(event) {
@@ -39,55 +57,103 @@ export function confirmAction(action, done) {
       [...new FormData(form)].map(([name, value]) => [name, String(value)]),
     );
 
-    button.disabled = true;
+    isSending = button.disabled = close.disabled = true;
+    message.textContent = "The request has been sent. Waiting for the outcome…";
     try {
-      replace(message, await action.send(values));
-      button.remove();
-      for (const element of action.fields) element.remove();
-      replace(close, "Close");
-      close.focus();
-      done();
+      message.textContent = await action.send(values, AbortSignal.timeout(responseTimeout));
+      removeForm();
     } catch (error) {
-      replace(message, error instanceof Error ? error.message : String(error));
-      button.disabled = false;
+      message.textContent = describeFailure(error);
+      if (isOutcomeUnknown(error)) removeForm();
     }
+
+    isSending = button.disabled = close.disabled = false;
+    if (!dialog.open) dialog.showModal(); // Escape was pressed just now
+    (button.isConnected ? button : close).focus();
+    done();
   }
 
-  showDialog(dialog);
+  const signal = showDialog(dialog, () => isSending);
+  addEventListener("signedout", removeForm, { signal });
+}
+
+/** @param {unknown} error */
+function isOutcomeUnknown(error) {
+  // A proxy's error has no code, and the server may have received the request.
+  if (error instanceof ApiError) return error.status >= 500 && ["", "unknown"].includes(error.code);
+  return error instanceof TypeError || error instanceof DOMException; // no connection, or a timeout
+}
+
+/** @param {unknown} error */
+function describeFailure(error) {
+  if (isOutcomeUnknown(error)) {
+    return (
+      "The outcome is unknown, because the server has not confirmed the request. " +
+      "It may still take effect. Check the page before you try again."
+    );
+  }
+  if (error instanceof ApiError && error.status === 401) {
+    return "Nothing was changed, because your credential no longer works.";
+  }
+  return visibleProse(error instanceof Error ? error.message : String(error));
 }
 
 /**
- * Shows a dialog until it is closed or the user leaves the page, and then returns the focus to the
- * button that opened it. The browser cannot do that if a refresh has replaced the button.
+ * Shows a dialog until it is closed, the user leaves the view or is signed out. It then returns the
+ * focus to the button that opened it, which the browser cannot do if a refresh has replaced the
+ * button, and fires "dismiss" at the dialog.
  * @param {HTMLDialogElement} dialog
+ * @param {() => boolean} mustStay
+ * @returns {AbortSignal} aborted when the dialog is gone
  */
-function showDialog(dialog) {
+function showDialog(dialog, mustStay) {
   const content = /** @type {HTMLElement} */ (document.getElementById("content"));
   const opener = document.activeElement?.getAttribute("data-key") ?? null;
+  const gone = new AbortController();
 
   const close = () => {
-    dialog.close();
+    if (!mustStay()) dialog.close();
   };
-  addEventListener("hashchange", close);
+  const prevent = (/** @type {Event} */ event) => {
+    if (mustStay()) event.preventDefault();
+  };
+  addEventListener("hashchange", close, { signal: gone.signal });
+  addEventListener("signedout", close, { signal: gone.signal });
+  addEventListener("beforeunload", prevent, { signal: gone.signal });
+  dialog.addEventListener("cancel", prevent);
+
   dialog.addEventListener("close", () => {
-    removeEventListener("hashchange", close);
+    // Browsers close a dialog at the second Escape, even if "cancel" is prevented.
+    if (mustStay()) dialog.showModal();
+    if (dialog.open) return;
+
+    gone.abort();
     dialog.remove();
     content.focus({ preventScroll: true }); // in case the button is gone or hidden
     focusByKey(content, opener);
+    dialog.dispatchEvent(new Event("dismiss"));
   });
 
   document.body.append(dialog);
   dialog.showModal();
+  return gone.signal;
 }
 
 /** @param {string} name @param {string} label @param {Record<string, any>} [attributes] */
 export function field(name, label, attributes = {}) {
-  return h(
-    "label",
-    {},
-    label,
-    h("input", { name, required: true, autocomplete: "off", maxlength: 200, ...attributes }),
-  );
+  const input = h("input", {
+    name,
+    required: true,
+    autocomplete: "off",
+    maxlength: 200,
+    ...attributes,
+  });
+  input.addEventListener("input", () => {
+    const isBlank = /^[\s\p{Default_Ignorable_Code_Point}]+$/u.test(input.value);
+    input.setCustomValidity(input.required && isBlank ? "This field must not be blank." : "");
+  });
+
+  return h("label", {}, label, input);
 }
 
 /** @param {string} [use] says where the name appears */

@@ -178,7 +178,7 @@ export function taskLink(name, key = "") {
  */
 export function withLinks(text) {
   // The odd-numbered parts are URLs: printable ASCII, without quotes, brackets or final punctuation.
-  const parts = visible(text).split(/\b(https?:\/\/[\w!#$%&*+,./:;=?@~-]*[\w#&+/=~-])/);
+  const parts = visibleProse(text).split(/\b(https?:\/\/[\w!#$%&*+,./:;=?@~-]*[\w#&+/=~-])/);
   const withUserName = /^[^/]*\/\/+[^/?#]*@/;
 
   return parts.map((part, i) => {
@@ -192,15 +192,30 @@ export function withLinks(text) {
   });
 }
 
+// Control characters, zero-width characters, bidirectional marks, and spaces other than U+0020.
+// U+FE0F is harmless after a pictograph, which it turns into an emoji.
+const invisible =
+  /(?! |(?<=\p{Extended_Pictographic})\ufe0f)[\p{Cc}\p{Z}\p{Default_Ignorable_Code_Point}]/gu;
+
+/** @param {string} character */
+function escapeCharacter(character) {
+  const hex = (character.codePointAt(0) ?? 0).toString(16);
+  return hex.length > 4 ? `\\u{${hex}}` : "\\u" + hex.padStart(4, "0");
+}
+
 /**
- * Escapes characters that are invisible or change how text is displayed: control characters,
- * bidirectional marks, and a leading or trailing space.
+ * Escapes the characters of a message that are invisible or change how text is displayed.
+ * @param {string} text
+ */
+export function visibleProse(text) {
+  return text.replace(invisible, escapeCharacter);
+}
+
+/**
+ * Like visibleProse for a name, which must not look like another name. It also escapes a leading,
+ * trailing or repeated space.
  * @param {string} text
  */
 export function visible(text) {
-  return text.replace(
-    // eslint-disable-next-line no-control-regex
-    /[\u0000-\u001f\u007f-\u009f\u200b-\u200f\u2028-\u202f\u2060-\u206f\ufeff]|^ | $/g,
-    (character) => "\\u" + (character.codePointAt(0) ?? 0).toString(16).padStart(4, "0"),
-  );
+  return visibleProse(text).replace(/^ | $|(?<= ) /g, escapeCharacter);
 }

@@ -1,6 +1,6 @@
 // Diagnostic findings: the table of the front page, and the cards on the page of a lock or task.
 import { request, secondsSince } from "./api.js";
-import { h, lockLink, replace, taskLink, visible } from "./dom.js";
+import { h, lockLink, replace, taskLink, visible, visibleProse } from "./dom.js";
 import { count, duration, withLocalTimes } from "./format.js";
 import { isSelected } from "./selection.js";
 
@@ -46,7 +46,8 @@ export function reportCaption(root, signal) {
 /** @param {Finding} finding */
 const details = (finding) => [
   h("p", { class: "wrap" }, withLocalTimes(finding.text)),
-  finding.last_output !== undefined && h("pre", { class: "output" }, visible(finding.last_output)),
+  finding.last_output !== undefined &&
+    h("pre", { class: "output" }, visibleProse(finding.last_output)),
   h("p", { class: "dim" }, withLocalTimes(finding.advice)),
 ];
 

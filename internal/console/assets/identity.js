@@ -6,6 +6,18 @@ import { h, replace, visible } from "./dom.js";
 let rights = null;
 /** Counts the calls of loadIdentity, so that a slow response cannot replace a newer one. */
 let latestCall = 0;
+/** Whether the server has named the caller, who may have a client certificate instead of a secret. */
+let isNamed = false;
+
+/** Forgets the caller, and reports whether the server had named one. */
+export function forgetIdentity() {
+  const wasNamed = isNamed;
+  latestCall++;
+  rights = null;
+  isNamed = false;
+  document.getElementById("identity")?.replaceChildren();
+  return wasNamed;
+}
 
 /** Reloads the caller's identity and permissions. It never fails: the views report errors. */
 export async function loadIdentity() {
@@ -22,6 +34,7 @@ export async function loadIdentity() {
   if (call !== latestCall) return;
 
   rights = self?.rights ?? null;
+  isNamed ||= Boolean(self?.identity);
   const who = describeCaller(self);
   const element = document.getElementById("identity");
   if (element) {

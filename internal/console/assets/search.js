@@ -43,16 +43,25 @@ export function createSearch(filters, onChange) {
       navigate([], "filter");
     }),
   }));
-  const values = () =>
-    Object.fromEntries(
-      fields.filter((field) => field.input.value).map((field) => [field.name, field.input.value]),
-    );
+  const form = h(
+    "div",
+    { class: "search", role: "search" },
+    fields.map((field) => h("label", {}, field.label, field.input)),
+  );
+
+  /** @returns {Record<string, string>} */
+  function values() {
+    // A name that was pasted often comes with a space.
+    const trimmed = fields.map((field) => [field.name, field.input.value.trim()]);
+    return Object.fromEntries(trimmed.filter(([, value]) => value));
+  }
 
   /** @param {string[]} newCursors @param {"filter" | "page"} changed */
   function navigate(newCursors, changed) {
     cursors = newCursors;
     onChange(changed);
     saveSearch(values(), cursors);
+    if (changed === "page") form.scrollIntoView({ block: "nearest" }); // the first row follows it
   }
 
   /** @param {string} key @param {string} label @param {string[]} newCursors */
@@ -61,12 +70,8 @@ export function createSearch(filters, onChange) {
   }
 
   return {
-    form: h(
-      "div",
-      { class: "search", role: "search" },
-      fields.map((field) => h("label", {}, field.label, field.input)),
-    ),
-    isFiltered: () => fields.some((field) => field.input.value),
+    form,
+    isFiltered: () => Object.keys(values()).length > 0,
 
     /** Returns the query parameters of the current page. @returns {Record<string, string>} */
     query() {

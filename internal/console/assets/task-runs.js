@@ -1,5 +1,5 @@
 // The past runs of a task, as a strip of boxes and as a table.
-import { h, table, visible } from "./dom.js";
+import { h, table, visible, visibleProse } from "./dom.js";
 import { count, duration, ownerCell, timestamp, timeText, withLocalTimes } from "./format.js";
 
 /** @typedef {import("./types.js").Run} Run */
@@ -50,10 +50,10 @@ function resultCell(run) {
   const text = [
     run.triggered_by && "manual run, triggered by " + visible(run.triggered_by),
     run.triggered_by && run.token && run.attempts === 0 && "shares a scheduled run's attempt",
-    run.cannot_start && "could not start: " + visible(run.cannot_start),
-    run.outcome === "skipped" ? withLocalTimes(message) : visible(message),
+    run.cannot_start && "could not start: " + visibleProse(run.cannot_start),
+    run.outcome === "skipped" ? withLocalTimes(message) : visibleProse(message),
     run.settled_by && "settled by " + visible(run.settled_by),
-    run.earlier_error && "earlier error: " + visible(run.earlier_error),
+    run.earlier_error && "earlier error: " + visibleProse(run.earlier_error),
   ]
     .filter(Boolean)
     .join("; ");
@@ -93,7 +93,7 @@ export function pauseTable(pauses) {
       timestamp(pause.since),
       pause.until ? timestamp(pause.until) : "it is resumed",
       visible(pause.by),
-      pause.reason ? h("span", { class: "wrap" }, visible(pause.reason)) : "–",
+      pause.reason ? h("span", { class: "wrap" }, visibleProse(pause.reason)) : "–",
       pause.resumed_by ? visible(pause.resumed_by) : "–",
     ]),
   );

@@ -14,12 +14,28 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
-// minPassed is about nine tenths of the tests.
-const minPassed = 58
+// The least number of tests that must pass: about nine tenths of each suite.
+const (
+	minPassed       = 80
+	minPassedSetups = 6
+)
 
 // TestConsole runs the browser tests and reports each one as a subtest.
 func TestConsole(t *testing.T) {
 	t.Parallel()
+	runInBrowser(t, "*.test.js", minPassed)
+}
+
+// TestBrowserSetups runs the slower browser tests, which use TLS, OIDC, client certificates and a
+// proxy.
+func TestBrowserSetups(t *testing.T) {
+	t.Parallel()
+	runInBrowser(t, "setups/*.test.js", minPassedSetups)
+}
+
+// runInBrowser runs the test files that match a pattern.
+func runInBrowser(t *testing.T, pattern string, least int) {
+	t.Helper()
 	prereq.Tool(t, "node")
 	chromium := prereq.Tool(t, "chromium")
 	if _, err := os.Stat("node_modules/playwright-core"); err != nil {
@@ -32,8 +48,8 @@ func TestConsole(t *testing.T) {
 	if patterns := external.Selection(t); patterns != nil {
 		cmd.Args = append(cmd.Args, external.NodeFilter(patterns[0]))
 	}
-	files, _ := filepath.Glob("*.test.js") // the pattern is well-formed
+	files, _ := filepath.Glob(pattern) // the patterns are well-formed
 	cmd.Args = append(cmd.Args, files...)
 	cmd.Env = append(document.Environment(), "DOUBLEDUTCH_PROGRAM="+program, "CHROMIUM="+chromium)
-	external.Run(t, cmd, minPassed)
+	external.Run(t, cmd, least)
 }

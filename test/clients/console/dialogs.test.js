@@ -1,7 +1,7 @@
-// Tests what happens to a dialog and to the keyboard focus when the page changes behind the dialog.
+// Tests what the dialogs of actions say and send, and what happens when the page changes behind them.
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { closeBrowser, nextRefresh, open, serve } from "./harness.js";
+import { closeBrowser, idle, nextRefresh, open, serve } from "./harness.js";
 import { runTask } from "./incident.js";
 
 after(closeBrowser);
@@ -69,7 +69,98 @@ test("the sign-in dialog stays open across pages, because each of them needs it"
 	const key = page.getByRole("textbox", { name: "API key or access token" });
 	await key.fill("correct-horse-battery-staple");
 	await page.evaluate(() => { location.hash = "#/tasks"; });
-	await page.getByText("Tasks and schedules").waitFor();
+	await page.locator("nav [aria-current]", { hasText: "Tasks" }).waitFor();
 	await key.press("Enter");
 	await page.getByText("There are no tasks.").waitFor();
+});
+
+/** Opens the force-release dialog of the lock "db", whose holder is "writer". */
+async function openForceRelease(t, options) {
+	const server = await serve(t);
+	const { key } = await server.acquire("db", { owner: "writer", ttl: 600 });
+	const page = await open(t, server.url + "/#/lock/db", { clock: Date.now(), ...options });
+	await page.getByText("Held", { exact: true }).waitFor();
+	await page.getByRole("button", { name: "Force-release…" }).click();
+	return { server, key, page, dialog: page.getByRole("dialog") };
+}
+
+/** Confirms a force-release, and returns its request, which has not reached the server yet. */
+async function confirmAndIntercept(page) {
+	let intercept;
+	const intercepted = new Promise((resolve) => { intercept = resolve; });
+	await page.route("**/holders?*", intercept);
+	await page.getByLabel("Reason").press("Enter");
+	return intercepted;
+}
+
+test("a request that has been sent cannot be cancelled, and its outcome is shown", async (t) => {
+	const { page, dialog } = await openForceRelease(t);
+	const route = await confirmAndIntercept(page);
+	assert.equal(await dialog.getByRole("button", { name: "Cancel" }).isDisabled(), true);
+
+	for (let i = 0; i < 3; i++) await page.keyboard.press("Escape");
+	await page.evaluate(() => { location.hash = "#/tasks"; });
+	await page.getByText("There are no tasks.").waitFor();
+	await dialog.getByText("The request has been sent.").waitFor();
+
+	await route.continue();
+	await dialog.getByText("Revoked 1 lease.").waitFor();
+	await page.keyboard.press("Escape");
+	assert.equal(await focusAfterDialog(page), "main");
+});
+
+for (const [failure, fail] of Object.entries({
+	"a lost connection": (route) => route.abort(),
+	"a proxy's error": (route) => route.fulfill({ status: 504, body: "Gateway Timeout" }),
+	"30 seconds of silence": (_route, page) => page.clock.runFor(30_000),
+})) {
+	test(`after ${failure}, a dialog says that the outcome is unknown`, async (t) => {
+		const { page, dialog } = await openForceRelease(t, { expectedErrors: /ERR_FAILED|504/ });
+		await fail(await confirmAndIntercept(page), page);
+		await idle(page);
+		assert.match(await dialog.getByRole("status").innerText(), /^The outcome is unknown/);
+		assert.deepEqual(await dialog.getByRole("button", { disabled: false }).allInnerTexts(), ["Close"]);
+	});
+}
+
+test("the force-release dialog mentions the other locks of a multi-lock", async (t) => {
+	const server = await serve(t);
+	await server.request("POST", "/v1/locks", { names: ["a", "b", "c"], owner: "mover", ttl: 600, lock_delay: 90 });
+	await server.acquire("plain", { ttl: 600 });
+	const page = await open(t, server.url);
+	async function dialogText(name) {
+		await page.goto(`${server.url}/#/lock/${name}`);
+		await page.getByRole("heading", { name, exact: true }).waitFor();
+		await page.getByRole("button", { name: "Force-release…" }).click();
+		return page.getByRole("dialog").innerText();
+	}
+
+	const text = await dialogText("a");
+	assert.match(text, /mover also loses the 2 other locks that it acquired in the same request\./);
+	assert.doesNotMatch(await dialogText("plain"), /other lock|delay/);
+});
+
+test("a blank name or reason is not sent", async (t) => {
+	const { page } = await openForceRelease(t);
+	const sent = await page.evaluate("requests.started");
+	for (const label of ["Your name", "Reason"]) {
+		const field = page.getByLabel(label);
+		await field.fill(" \u200b ");
+		await field.press("Enter");
+		assert.equal(await page.evaluate("requests.started"), sent, label);
+		assert.equal(await field.evaluate((input) => input.validationMessage), "This field must not be blank.");
+		await field.fill("ann");
+	}
+
+	await page.keyboard.press("Enter");
+	await page.getByRole("button", { name: "Close" }).waitFor();
+});
+
+test("a force-release says in plain words that the holder has changed", async (t) => {
+	const { server, key, page, dialog } = await openForceRelease(t, { expectedErrors: /404/ });
+	await server.release("db", key);
+	await server.acquire("db", { owner: "successor", ttl: 600 });
+	await page.getByLabel("Reason").press("Enter");
+	await idle(page);
+	assert.match(await dialog.getByRole("status").innerText(), /^Nothing was changed, because this holder has already released or lost the lock\./);
 });

@@ -13,7 +13,10 @@ import { createInterface } from "node:readline";
 import { json } from "node:stream/consumers";
 import { chromium } from "playwright-core";
 
-const program = process.env.DOUBLEDUTCH_PROGRAM ?? "doubledutch";
+export const program = process.env.DOUBLEDUTCH_PROGRAM ?? "doubledutch";
+
+/** An API key for servers. A server that has it in its flags uses it for the test's own requests. */
+export const apiKey = "correct-horse-battery-staple";
 
 /** The timeout for page operations, in ms. It is generous so that only a hang exceeds it. */
 export const timeout = 120_000;
@@ -74,6 +77,7 @@ export class Server {
 	 * @param {object} [body] @param {Record<string, string>} [headers]
 	 */
 	async request(method, path, body, headers = {}) {
+		if (this.flags.includes(apiKey)) headers = { Authorization: "Bearer " + apiKey, ...headers };
 		const sent = (this.ca ? https : http).request(this.url + path, { method, ca: this.ca, headers: { "Content-Type": "application/json", ...headers } });
 		const [response] = await once(sent.end(body && JSON.stringify(body)), "response");
 		return { http: response.statusCode, ...await json(response) };
@@ -109,8 +113,11 @@ export async function serve(t, ...flags) {
 	return server.start();
 }
 
-/** Starts a three-node cluster with TLS for one test. @param {import("node:test").TestContext} t */
-export async function cluster(t) {
+/**
+ * Starts a three-node cluster with TLS for one test.
+ * @param {import("node:test").TestContext} t @param {string[]} flags
+ */
+export async function cluster(t, ...flags) {
 	const dir = await mkdtemp(join(tmpdir(), "console-"));
 	const ports = await freePorts(3);
 	const all = ports.map((port, i) => `n${i + 1}=127.0.0.1:${port}`).join(",");
@@ -119,7 +126,7 @@ export async function cluster(t) {
 	const nodes = ports.map((port, i) => {
 		const name = `n${i + 1}`, cert = join(dir, name + ".pem"), key = join(dir, name + "-key.pem");
 		return Object.assign(new Server("--name", name, "--data-dir", join(dir, name), "--cluster-listen", `127.0.0.1:${port}`, "--cluster", all,
-			"--cluster-cert", cert, "--cluster-key", key, "--cluster-ca", caFile, "--tls-cert", cert, "--tls-key", key), { name, ca, caFile });
+			"--cluster-cert", cert, "--cluster-key", key, "--cluster-ca", caFile, "--tls-cert", cert, "--tls-key", key, ...flags), { name, ca, caFile });
 	});
 	addCleanup(t, async () => {
 		await Promise.all(nodes.map((n) => n.stop("SIGKILL")));
@@ -178,6 +185,20 @@ export async function open(t, url, { expectedErrors, clock, ...options } = {}) {
 	await page.goto(url);
 	return page;
 }
+
+/**
+ * Enters a secret in the sign-in dialog, and waits until the server has accepted it.
+ * @param {import("playwright-core").Page} page @param {string} secret
+ */
+export async function signIn(page, secret) {
+	const field = page.getByRole("textbox", { name: "API key or access token" });
+	await field.fill(secret);
+	await field.press("Enter");
+	await field.waitFor({ state: "detached" });
+}
+
+/** Returns the status in the header, such as "live". @param {import("playwright-core").Page} page */
+export const status = (page) => page.locator("#live").innerText();
 
 /** Runs in the page, and counts its requests. One is finished when the page has read the response. */
 function countRequests() {

@@ -59,7 +59,7 @@ test("one holder of a semaphore can be force-released without the others", async
 	await page.getByRole("button", { name: "Force-release gone" }).click();
 	await server.request("DELETE", "/v1/locks/gpu/holders?reason=test&only_token=" + (await holders())[1].token);
 	await dialog.getByRole("button", { name: "Force-release this holder" }).click();
-	await dialog.getByText("no holder with").waitFor();
+	await dialog.getByText("this holder has already released or lost the lock").waitFor();
 	await dialog.getByRole("button", { name: "Cancel" }).click();
 	assert.deepEqual((await holders()).map((x) => x.owner), ["older", "newer"]);
 

@@ -1,7 +1,7 @@
 // Tests that searches are in the URL, and the links that lead to them.
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { closeBrowser, idle, nextRefresh, open, serve } from "./harness.js";
+import { closeBrowser, idle, nextRefresh, open, serve, signIn } from "./harness.js";
 import { runTask } from "./incident.js";
 
 after(closeBrowser);
@@ -19,8 +19,7 @@ test("each list's search can be shared, survives Back, and contains no credentia
 		}
 	}
 	const page = await open(t, server.url, { clock: Date.now(), expectedErrors: /401/ });
-	await page.getByRole("textbox", { name: "API key or access token" }).fill(secret);
-	await page.keyboard.press("Enter");
+	await signIn(page, secret);
 	for (const [view, label, parameter, value] of [
 		["", "Name contains", "contains", odd], ["tasks", "Name starts with", "prefix", odd],
 		["elections", "Holder or waiter", "owner", odd], ["tasks", "Show", "only", "scheduled"],
@@ -77,4 +76,27 @@ test("an owner's name links to the search for that owner", async (t) => {
 		await idle(page);
 		assert.deepEqual(await listed(page), ["cache", "db", "mail"], view);
 	}
+});
+
+test("a space around the search does not hide the match", async (t) => {
+	const server = await serve(t);
+	for (const name of ["billing", "other"]) await server.acquire(name, { ttl: 600 });
+	const page = await open(t, server.url, { clock: Date.now() });
+	await idle(page);
+	await page.getByLabel("Name contains").fill(" billing ");
+	await page.clock.runFor(250);
+	await idle(page);
+	assert.deepEqual(await listed(page), ["billing"]);
+});
+
+test("the next page starts at its first row", async (t) => {
+	const server = await serve(t);
+	for (const batch of ["a", "b"]) {
+		await server.request("POST", "/v1/locks", { names: Array.from({ length: 50 }, (_, i) => `${batch}-${10 + i}`), ttl: 600 });
+	}
+	const viewport = { width: 1000, height: 600 };
+	const page = await open(t, server.url, { clock: Date.now(), viewport });
+	await page.getByRole("button", { name: "Next page" }).click();
+	const { y } = await page.getByRole("link", { name: "b-10" }).boundingBox();
+	assert.ok(y > 0 && y < viewport.height, `the first row is at ${y}px`);
 });

@@ -1,0 +1,77 @@
+// Tests what the page shows and sends when the user has no credential, or loses it.
+import assert from "node:assert/strict";
+import { after, test } from "node:test";
+import { apiKey, assertAccessible, closeBrowser, idle, nextRefresh, open, serve, signIn, status } from "./harness.js";
+
+after(closeBrowser);
+
+/** Signs in with an access token on the page of a held lock, and then revokes the access token. */
+async function openWithRevokedToken(t) {
+	const server = await serve(t, "--api-key", apiKey);
+	await server.acquire("db", { owner: "writer", ttl: 600 });
+	const { secret } = await server.request("POST", "/v1/tokens/on-call", { rights: ["read:*", "break:*"] });
+	const page = await open(t, server.url + "/#/lock/db", { clock: Date.now(), expectedErrors: /40[13]/ });
+	await signIn(page, secret);
+	await page.getByText("Signed in as on-call").waitFor();
+	await idle(page);
+
+	assert.equal((await server.request("DELETE", "/v1/tokens/on-call")).http, 200);
+	return { server, page };
+}
+
+test("closing the sign-in dialog leaves a page that offers to sign in", async (t) => {
+	const server = await serve(t, "--api-key", apiKey);
+	const page = await open(t, server.url, { expectedErrors: /401/, bypassCSP: true });
+	await page.getByRole("dialog").waitFor();
+	await page.keyboard.press("Escape");
+	await page.keyboard.press("Escape"); // a page cannot prevent the second one
+	await page.locator("dialog").waitFor({ state: "detached" });
+	assert.match(await page.locator("main").innerText(), /^Signed out/);
+	assert.equal(await status(page), "signed out");
+	await assertAccessible(page);
+
+	await page.getByRole("button", { name: "Sign in…" }).click();
+	await signIn(page, apiKey);
+	await page.getByText("No problems found.").waitFor();
+});
+
+test("a revoked access token signs the user out, and is forgotten", async (t) => {
+	const { page } = await openWithRevokedToken(t);
+	await nextRefresh(page);
+
+	assert.equal(await page.getByRole("dialog").getByRole("status").innerText(), "Your credential no longer works.");
+	assert.equal(await status(page), "signed out");
+	assert.doesNotMatch(await page.locator("body").textContent(), /writer|on-call/);
+	assert.equal(await page.evaluate("sessionStorage.length"), 0);
+});
+
+test("a write that was rejected is not repeated under the next credential", async (t) => {
+	const { server, page } = await openWithRevokedToken(t);
+	const writes = [];
+	page.on("request", (request) => {
+		if (request.method() !== "GET") writes.push(request.url());
+	});
+	await page.getByRole("button", { name: "Force-release…" }).click();
+	await page.getByLabel("Reason").press("Enter");
+	await idle(page);
+	const textAfterRejection = await page.locator("body").textContent();
+
+	// On this page, Escape closes the outcome, and the sign-in dialog follows.
+	await page.keyboard.press("Escape");
+	const { secret } = await server.request("POST", "/v1/tokens/web", { rights: ["read:web/*"] });
+	await signIn(page, secret);
+	await page.getByText("Signed in as web").waitFor();
+	await idle(page);
+
+	assert.equal(writes.length, 1);
+	assert.match(textAfterRejection, /Nothing was changed, because your credential no longer works\./);
+	assert.doesNotMatch(textAfterRejection, /writer/);
+	assert.doesNotMatch(await page.locator("body").textContent(), /writer/);
+});
+
+test("signing out closes a dialog that the user has not confirmed", async (t) => {
+	const { page } = await openWithRevokedToken(t);
+	await page.getByRole("button", { name: "Force-release…" }).click();
+	await nextRefresh(page);
+	assert.deepEqual(await page.locator("dialog[open] h2").allInnerTexts(), ["Sign in"]);
+});
