@@ -9,11 +9,45 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// withEachPath runs test twice in a bubble: send makes single requests, and then uses a pipeline.
+func withEachPath(t *testing.T, test func(t *testing.T, s *scripted)) {
+	for name, pipelines := range map[string]bool{"single": false, "pipelined": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := openScripted(t)
+				s.pipelines = pipelines
+				test(t, s)
+			})
+		})
+	}
+}
+
+// appendEntries passes req to the guard, and waits for the response.
+func (s *scripted) appendEntries(to raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest) {
+	if !s.pipelines {
+		_ = s.Guard().AppendEntries(to, addr, req, &raft.AppendEntriesResponse{})
+		return
+	}
+
+	p := s.openPipeline(to, addr)
+	if p == nil {
+		return
+	}
+	go func() {
+		select {
+		case <-p.Consumer():
+		case <-s.transport.done:
+		}
+	}()
+	_, _ = p.AppendEntries(req, &raft.AppendEntriesResponse{})
+	_ = p.Close()
+}
+
 // send passes entries of the current term to the guard, as a replication goroutine does. It returns the
 // request that has reached the network, or nil if none has yet.
 func (s *scripted) send(to raft.ServerID, addr raft.ServerAddress, entries ...*raft.Log) *sent {
 	req := &raft.AppendEntriesRequest{Term: s.Term(), Entries: entries}
-	go func() { _ = s.Guard().AppendEntries(to, addr, req, &raft.AppendEntriesResponse{}) }()
+	go s.appendEntries(to, addr, req)
 	synctest.Wait()
 	select {
 	case m := <-s.transport.sent:
@@ -25,16 +59,26 @@ func (s *scripted) send(to raft.ServerID, addr raft.ServerAddress, entries ...*r
 
 // This node has taken over a member's address. A leader steps down when it gets its own request.
 func TestNodeSendsNothingToItsOwnAddress(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		if m := openScripted(t).send("n2", "n1"); m != nil {
+	withEachPath(t, func(t *testing.T, s *scripted) {
+		if m := s.send("n2", "n1"); m != nil {
 			t.Errorf("the node has sent itself %+v", m.request)
 		}
 	})
 }
 
+func TestRequestOfEndedTermIsNotSent(t *testing.T) {
+	withEachPath(t, func(t *testing.T, s *scripted) {
+		s.call(&raft.AppendEntriesRequest{RPCHeader: from("n2"), Term: 2})
+		go s.appendEntries("n3", "n3", &raft.AppendEntriesRequest{Term: 1, Entries: commandAt(2, 1)})
+		synctest.Wait()
+		if len(s.transport.sent) > 0 {
+			t.Error("the request was sent")
+		}
+	})
+}
+
 func TestRequestSizeIsLimitedOnlyBeyond64Entries(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := openScripted(t)
+	withEachPath(t, func(t *testing.T, s *scripted) {
 		for _, row := range []struct {
 			name              string
 			count, size, want int
@@ -53,8 +97,7 @@ func TestRequestSizeIsLimitedOnlyBeyond64Entries(t *testing.T) {
 
 // Raft dispatches a configuration before it counts acknowledgements by it, in one step of its main loop.
 func TestConfigurationIsNotSentBeforeMainLoopHasFinishedItsStep(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := openScripted(t)
+	withEachPath(t, func(t *testing.T, s *scripted) {
 		s.deliver(&raft.RequestVoteRequest{RPCHeader: from("n2"), Term: 1, LastLogIndex: 1, LastLogTerm: 1}, nil)
 		if s.send("n2", "n2", &raft.Log{Index: 2, Term: 1, Type: raft.LogConfiguration}) != nil {
 			t.Error("the entry was sent while the main loop was busy")
@@ -69,8 +112,7 @@ func TestConfigurationIsNotSentBeforeMainLoopHasFinishedItsStep(t *testing.T) {
 // A removed server must learn of its removal. But once it is gone, a new node at its address would take
 // further requests for calls from a former cluster.
 func TestRemovedServerIsCalledUntilItFails(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := openScripted(t)
+	withEachPath(t, func(t *testing.T, s *scripted) {
 		s.send("n3", "n3").response <- nil
 		synctest.Wait()
 		s.send("n3", "n3").response <- &raft.AppendEntriesResponse{Term: 1, Success: true}

@@ -31,6 +31,7 @@ type scripted struct {
 	disk      *Log
 	transport *scriptedTransport
 	applied   atomic.Int64 // number of commands
+	pipelines bool         // see withEachPath
 }
 
 // openScripted starts the engine. The early messages are already waiting when it does.
