@@ -12,6 +12,8 @@ type Backend interface {
 	v1.Backend
 	// ClusterStats does not block.
 	ClusterStats() node.ClusterStats
+	// HasBacklog reports whether commands are piling up for the Raft log. It does not block.
+	HasBacklog() bool
 	// StopWaiting fails all current and future waits with node.ErrStopping.
 	StopWaiting()
 }

@@ -51,7 +51,7 @@ func TestBusyServerMarksAndCountsItsResponses(t *testing.T) {
 	}
 }
 
-func TestShutdownClosesTheCPUProbe(t *testing.T) {
+func TestShutdownClosesTheCPUProbes(t *testing.T) {
 	if _, err := os.Stat("/proc/self/fd"); err != nil {
 		t.Skip("SKIP: cannot list file descriptors: ", err)
 	}
@@ -59,8 +59,8 @@ func TestShutdownClosesTheCPUProbe(t *testing.T) {
 
 	before := openPipes(nil)
 	srv := servertest.Start(t)
-	if got := openPipes(before); len(got) != 2 {
-		t.Errorf("the server has opened %v, want both ends of a pipe", got)
+	if got := openPipes(before); len(got) != 4 {
+		t.Errorf("the server has opened %v, want both ends of two pipes", got)
 	}
 
 	srv.Acquire("a")

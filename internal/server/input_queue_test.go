@@ -1,0 +1,88 @@
+package server_test
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/server"
+	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
+)
+
+func TestOnlyRenewalsAndProbesSkipTheInputQueue(t *testing.T) {
+	var got []string
+	for _, route := range server.RouteTable() {
+		if route.SkipsQueue {
+			got = append(got, route.Pattern)
+		}
+	}
+	slices.Sort(got)
+
+	want := []string{
+		"/healthz", "/readyz", "/v1/holds/renew",
+		"/v1/locks/{name}/renew", "/v1/sessions/{id}/renew", "/v1/tasks/{name}/renew",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("these routes skip the queue: %v, want %v", got, want)
+	}
+}
+
+// stallInput makes all queued input wait for the given time.
+func stallInput(srv *server.Server, stall time.Duration) {
+	probe := make(stuckProbe)
+	time.AfterFunc(stall, func() { close(probe) })
+	srv.Input().Start(probe, func() bool { return false })
+}
+
+func TestWhichRequestsWaitInTheInputQueue(t *testing.T) {
+	const key = "0123456789abcdef0123456789abcdef"
+	const body = `{"key":"` + key + `"}`
+	for name, test := range map[string]struct {
+		h2                 bool
+		method, path, body string
+		status             int
+		waits              bool
+	}{
+		"an acquire":            {false, "POST", "/v1/locks/free", "", 200, true},
+		"a release":             {false, "DELETE", "/v1/locks/held", "", 400, true},
+		"an unknown path":       {false, "GET", "/nowhere", "", 404, true},
+		"a renewal":             {false, "POST", "/v1/locks/held/renew", body, 200, false},
+		"a health probe":        {false, "GET", "/healthz", "", 200, false},
+		"a renewal over HTTP/2": {true, "POST", "/v1/locks/held/renew", body, 200, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				srv, _, _ := servertest.StartTLS(t)
+				srv.UseTLS(test.h2)
+				srv.Want(200, "*", "POST", "/v1/locks/held", body)
+				synctest.Wait()
+
+				stallInput(srv.Server, time.Second)
+				start := time.Now()
+				srv.Want(test.status, "*", test.method, test.path, test.body)
+				if took := time.Since(start); (took >= time.Second) != test.waits {
+					t.Errorf("the request took %v while the queue stalled for 1s", took)
+				}
+			})
+		})
+	}
+}
+
+func TestWaitingInputMakesTheServerBusy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv, _, _ := servertest.StartTLS(t)
+		srv.UseTLS(false)
+		stallInput(srv.Server, 3*time.Second)
+		go srv.Server.Input().Wait(1)
+		time.Sleep(2 * time.Second)
+
+		if got := srv.Want(200, "*", "GET", "/healthz", "").Header.Get("Server-Busy"); got != "cpu" {
+			t.Errorf("Server-Busy is %q, want cpu", got)
+		}
+		if got := srv.Metric("input_queue_delay_seconds"); got != 2 {
+			t.Errorf("the gauge is %v, want 2", got)
+		}
+		time.Sleep(time.Second)
+	})
+}
