@@ -134,6 +134,9 @@ func checkStatefulSet(t *testing.T, all objects) {
 	want("seccomp", pod.SecurityContext.SeccompProfile.Type == corev1.SeccompProfileTypeRuntimeDefault)
 	want("read-only root", *c.SecurityContext.ReadOnlyRootFilesystem && !*c.SecurityContext.AllowPrivilegeEscalation)
 	want("no capabilities", slices.Equal(c.SecurityContext.Capabilities.Drop, []corev1.Capability{"ALL"}) && c.SecurityContext.Capabilities.Add == nil)
+	for _, probe := range []*corev1.Probe{c.StartupProbe, c.LivenessProbe} {
+		want("an overload causes no restart", probe.PeriodSeconds*probe.FailureThreshold >= 300)
+	}
 	want("alive is /healthz", c.LivenessProbe.HTTPGet.Path == "/healthz" && c.StartupProbe.HTTPGet.Path == "/healthz")
 	want("ready is /readyz", c.ReadinessProbe.HTTPGet.Path == "/readyz")
 	want("spread over machines", pod.TopologySpreadConstraints[0].TopologyKey == corev1.LabelHostname &&
