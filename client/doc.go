@@ -50,6 +50,19 @@
 //
 // Once all leases are unlocked, all sessions ended and the client closed, no goroutine remains.
 //
+// # Overload
+//
+// The client protects its leases, and the cluster, from a surge of its own acquires. Its renewals
+// keep a connection to themselves, which an overloaded server serves first. That needs a direct
+// connection, so it does not apply with [WithHTTPClient] or an HTTP proxy.
+//
+// The client also limits its new acquires in flight. While the cluster is healthy, that can delay a
+// sudden burst, or an acquire behind several new waiters, by up to 0.3 seconds. While the cluster
+// reports that it is short of CPU, acquires wait for as long as their time limit allows, and then
+// fail with [ErrUnavailable], without having been sent. An acquire that is held back is not in the
+// lock's queue yet, so later acquires can overtake it. The client never holds back renewals,
+// releases, queued waiters, candidates, task claims or acquires with a [HeadStart].
+//
 // # Limitations
 //
 // Cancelling a context does not stop your code. The protected work must watch the lease's context

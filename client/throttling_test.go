@@ -32,27 +32,24 @@ func (b *fixture) busyClient(options ...Option) (*Client, *Lease) {
 	return c, b.lock(c, "held", TTL(time.Second))
 }
 
-// fillWindow takes all permits of c, until the caller releases them.
-func (b *fixture) fillWindow(c *Client) (release func()) {
-	var permits []*throttle.Permit
-	for range 100 {
-		permit, _ := c.window.Admit(b.t.Context(), 0, 0)
-		permits = append(permits, permit)
+// fillWindow takes all places in the window of c, until the caller frees them.
+func (b *fixture) fillWindow(c *Client) (free func()) {
+	const places = 100
+	for range places {
+		c.window.Occupy()
 	}
 
 	return func() {
-		for _, permit := range permits {
-			permit.Release(false)
+		for range places {
+			c.window.Vacate()
 		}
 	}
 }
 
-// congestedClient returns a client that is congested for five seconds, but whose window is empty.
+// congestedClient returns a client for which the cluster is busy for two seconds.
 func (b *fixture) congestedClient() *Client {
-	c := b.client(WithAdaptiveThrottling())
-	release := b.fillWindow(c)
+	c := b.client()
 	c.window.NoteBusy()
-	release()
 	return c
 }
 
@@ -78,65 +75,84 @@ func wantTimeSince(t *testing.T, start time.Time, want time.Duration) {
 
 func TestThrottlingLimitsABurst(t *testing.T) {
 	for name, test := range map[string]struct {
-		options []Option
-		atOnce  int32
+		isBusy bool
+		sent   int32
 	}{
-		"with the option":    {[]Option{WithAdaptiveThrottling()}, 8},
-		"without the option": {nil, 40},
+		"at a busy server":    {true, 2},
+		"at a distant server": {false, 40},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, b *fixture) {
-				c, _ := b.busyClient(test.options...)
-				sent := b.injectAt("/v1/locks/x", fault{latency: 50 * time.Millisecond})
+				c := b.client()
+				if test.isBusy {
+					c.window.NoteBusy()
+				}
+				sent := b.injectAt("/v1/locks/x", fault{latency: 400 * time.Millisecond})
+				wantSent := func(want int32) {
+					t.Helper()
+					synctest.Wait()
+					if got := sent.Load(); got != want {
+						t.Errorf("%d acquires are in flight, want %d", got, want)
+					}
+				}
 
 				var burst sync.WaitGroup
 				for i := range 40 {
 					burst.Go(func() {
-						if _, err := c.TryLock(t.Context(), fmt.Sprint("x", i)); err != nil {
+						if _, err := c.Lock(t.Context(), fmt.Sprint("x", i)); err != nil {
 							t.Error(err)
 						}
 					})
 				}
-
-				synctest.Wait()
-				if got := sent.Load(); got != test.atOnce {
-					t.Errorf("%d acquires are in flight, want %d", got, test.atOnce)
-				}
+				wantSent(2)
+				time.Sleep(300 * time.Millisecond)
+				wantSent(test.sent)
 				burst.Wait()
 			})
 		})
 	}
 }
 
-func TestThrottlingPausesWhileResponsesAreOverdue(t *testing.T) {
-	for name, test := range map[string]struct {
-		options []Option
-		sent    int32
-	}{
-		"with the option":    {[]Option{WithAdaptiveThrottling()}, 10},
-		"without the option": {nil, 40},
-	} {
-		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *fixture) {
-				c := b.client(test.options...)
-				b.lock(c, "first")
-				sent := b.injectAt("/v1/locks/x", fault{latency: 500 * time.Millisecond})
+func TestSlowReleasesHoldBackAcquires(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		c := b.congestedClient()
+		leases := []*Lease{b.lock(c, "slow1"), b.lock(c, "slow2")}
+		b.injectAt("/v1/locks/slow", fault{latency: 500 * time.Millisecond})
+		for _, lease := range leases {
+			go func() { _ = lease.Unlock(t.Context()) }()
+		}
+		synctest.Wait()
 
-				var flood sync.WaitGroup
-				for i := range 40 {
-					flood.Go(func() {
-						if _, err := c.TryLock(t.Context(), fmt.Sprint("x", i)); err != nil {
-							t.Error(err)
-						}
-					})
-					time.Sleep(11 * time.Millisecond)
-				}
+		start := time.Now()
+		b.lock(c, "x")
+		wantTimeSince(t, start, 500*time.Millisecond)
+	})
+}
 
-				if got := sent.Load(); got != test.sent {
-					t.Errorf("%d acquires were sent before the first response, want %d", got, test.sent)
-				}
-				flood.Wait()
-			})
+// closeCounter counts how often the client replaces its connections.
+type closeCounter struct {
+	*fakeNetwork
+	closes atomic.Int32
+}
+
+func (n *closeCounter) CloseIdleConnections() { n.closes.Add(1) }
+
+func TestTimeoutAtABusyClusterClosesNoConnection(t *testing.T) {
+	for _, isBusy := range []bool{false, true} {
+		inBubble(t, func(t *testing.T, b *fixture) {
+			network := &closeCounter{fakeNetwork: b.net}
+			c := b.client(WithHTTPClient(&http.Client{Transport: network}))
+			b.net.set(func(host string, _ *http.Request) fault { return fault{blackHole: host == "a"} })
+			if isBusy {
+				c.window.NoteBusy()
+			}
+
+			if _, err := c.TryLock(t.Context(), "x"); err != nil {
+				t.Fatal(err)
+			}
+			if closed := network.closes.Load() > 0; closed == isBusy {
+				t.Errorf("busy: %v, connections were closed: %v", isBusy, closed)
+			}
 		})
 	}
 }
@@ -147,7 +163,7 @@ func TestThrottlingKeepsTimeLimits(t *testing.T) {
 	lock := func(ctx context.Context, c *Client) (*Lease, error) { return c.Lock(ctx, "x") }
 	wait := func(ctx context.Context, c *Client) (*Lease, error) { return c.Lock(ctx, "x", Wait(4*time.Second)) }
 	deadline := func(ctx context.Context, c *Client) (*Lease, error) {
-		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		ctx, cancel := context.WithTimeout(ctx, 1500*ms)
 		defer cancel()
 		return c.Lock(ctx, "x")
 	}
@@ -158,18 +174,18 @@ func TestThrottlingKeepsTimeLimits(t *testing.T) {
 		option   Option
 		heldBack time.Duration
 	}{
-		"TryLock":                              {try, defaults, 1500 * ms},
-		"TryLock with a short try timeout":     {try, WithTryTimeout(800 * ms), 400 * ms},
-		"TryLock with a retry timeout":         {try, WithRetryTimeout(10 * time.Second), 8500 * ms},
-		"TryLock with a default retry timeout": {try, WithDefaultRetryTimeout(time.Second), 500 * ms},
-		"Lock":                                 {lock, defaults, DefaultPatience},
-		"Lock with a retry timeout":            {lock, WithRetryTimeout(4 * time.Second), 4 * time.Second},
+		"TryLock":                              {try, defaults, 2 * time.Second},
+		"TryLock with a short try timeout":     {try, WithTryTimeout(1200 * ms), 800 * ms},
+		"TryLock with a retry timeout":         {try, WithRetryTimeout(10 * time.Second), 9 * time.Second},
+		"TryLock with a default retry timeout": {try, WithDefaultRetryTimeout(900 * ms), 600 * ms},
+		"Lock":                                 {lock, defaults, DefaultPatience - time.Second},
+		"Lock with a retry timeout":            {lock, WithRetryTimeout(4 * time.Second), 3 * time.Second},
 		"Lock with a wait":                     {wait, WithRetryTimeout(-1), 4 * time.Second},
 		"Lock with a deadline":                 {deadline, defaults, time.Second},
 	} {
 		t.Run(name+" fails unsent", func(t *testing.T) {
 			inBubble(t, func(t *testing.T, b *fixture) {
-				c, _ := b.busyClient(WithAdaptiveThrottling(), test.option)
+				c, _ := b.busyClient(test.option)
 				sent := b.injectAt("/v1/locks/x", fault{})
 				b.fillWindow(c)
 
@@ -196,10 +212,10 @@ func TestThrottlingKeepsTimeLimits(t *testing.T) {
 				}
 				usual := timeToFail(b.client(test.option))
 
-				c, _ := b.busyClient(WithAdaptiveThrottling(), test.option)
+				c, _ := b.busyClient(test.option)
 				time.AfterFunc(test.heldBack-10*ms, b.fillWindow(c))
 				if got := timeToFail(c); got > usual {
-					t.Errorf("it took %v, but only %v without throttling", got, usual)
+					t.Errorf("it took %v, but only %v with an empty window", got, usual)
 				}
 			})
 		})
@@ -217,7 +233,7 @@ func TestThrottlingEndsAHeldBackAcquireAtOnce(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, b *fixture) {
-				c, _ := b.busyClient(WithAdaptiveThrottling())
+				c, _ := b.busyClient()
 				b.fillWindow(c)
 				b.injectAt("/v1/sessions", fault{response: sessionResponse(time.Hour)})
 				session, err := c.Open(t.Context())
@@ -248,7 +264,7 @@ func TestThrottlingSparesOtherRequests(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, b *fixture) {
-				c, held := b.busyClient(WithAdaptiveThrottling())
+				c, held := b.busyClient()
 				b.fillWindow(c)
 				sent := b.injectAt("/", fault{})
 
@@ -265,7 +281,7 @@ func TestThrottlingSparesOtherRequests(t *testing.T) {
 
 func TestThrottlingSparesHoldersAndQueuedWaiters(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *fixture) {
-		c, held := b.busyClient(WithAdaptiveThrottling())
+		c, held := b.busyClient()
 		start := time.Now()
 		time.AfterFunc(time.Minute, func() { _ = held.Unlock(t.Context()) })
 
@@ -278,7 +294,7 @@ func TestThrottlingLetsAFreeLockPassStuckAcquires(t *testing.T) {
 	for name, stuckAt := range map[string]string{"a held lock": "held", "a full queue": "full"} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, b *fixture) {
-				c, _ := b.busyClient(WithAdaptiveThrottling())
+				c, _ := b.busyClient()
 				b.injectAt("/v1/locks/full", fault{response: new(problemResponse(429, "too_many_waiters"))})
 				for range 200 {
 					go func() { _, _ = c.Lock(t.Context(), stuckAt) }()
@@ -304,6 +320,7 @@ func TestThrottlingDelaysTheRetryOfAnAcquire(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, b *fixture) {
 				c := b.congestedClient()
+				time.AfterFunc(time.Second/2, c.window.NoteBusy)
 				if test.respondsToOthers {
 					b.lock(c, "renewed", TTL(2*time.Second))
 				}
@@ -349,7 +366,7 @@ func TestThrottlingPostponesTheSearchForTheLeader(t *testing.T) {
 		if searches() {
 			t.Error("a congested client searches for the leader")
 		}
-		time.Sleep(5 * time.Second)
+		time.Sleep(2 * time.Second)
 		if !searches() {
 			t.Error("the client does not search after the congestion")
 		}

@@ -42,6 +42,7 @@ var deliberateBreaks = []deliberateBreak{
 
 	{"TestGoModulesHaveNoIncompatibleChanges/client", `^\./values\.(Duration|Names|Path): removed`, "Go programs that import `client/values`"},
 	{"TestGoModulesHaveNoIncompatibleChanges/client", `^WithPatience: removed`, stepPatience},
+	{"TestGoModulesHaveNoIncompatibleChanges/client", `^WithAdaptiveThrottling: removed`, "Go programs that call `WithAdaptiveThrottling`"},
 	{"TestPythonClientKeepsItsPublicAPI", ` patience=`, stepPatience},
 	{"TestTypeScriptClientKeepsItsPublicAPI", `\.patience `, stepPatience},
 	{"TestJavaClientKeepsPublicTypesAndMembers", ` patience\(`, stepPatience},

@@ -28,8 +28,8 @@ const (
 	capacityWorkers = 64
 )
 
-// TestSurgeOverload is a benchmark: acquires keep arriving at twice the capacity of three nodes, with
-// and without adaptive throttling. It asserts nothing about the figures.
+// TestSurgeOverload is a benchmark: acquires keep arriving at twice the capacity of three nodes.
+// It asserts nothing about the figures.
 func TestSurgeOverload(t *testing.T) {
 	if *surgeRounds == 0 {
 		t.Skip("SKIP: no -torture.surge")
@@ -46,18 +46,14 @@ func TestSurgeOverload(t *testing.T) {
 		}
 		c.note("capacity, grants per second", capacity)
 
-		measure := func(name string, options ...client.Option) {
-			t.Run(name, func(t *testing.T) {
-				load := startOverload(t, c.program, options...)
-				offered, granted := load.offer(2*capacity, *overloadTime)
+		t.Run("overload", func(t *testing.T) {
+			load := startOverload(t, c.program)
+			offered, granted := load.offer(2*capacity, *overloadTime)
 
-				c.note(name+": acquires, % of capacity", 100*offered/capacity)
-				c.note(name+": grants, % of capacity", 100*granted/capacity)
-				c.note(fmt.Sprintf("%s: leases lost, of %d", name, len(load.leases)), float64(countLost(load.leases)))
-			})
-		}
-		measure("with throttling", client.WithAdaptiveThrottling())
-		measure("without throttling")
+			c.note("acquires, % of capacity", 100*offered/capacity)
+			c.note("grants, % of capacity", 100*granted/capacity)
+			c.note(fmt.Sprintf("leases lost, of %d", len(load.leases)), float64(countLost(load.leases)))
+		})
 	})
 }
 
@@ -70,7 +66,7 @@ type overload struct {
 	acquires, grants atomic.Int64
 }
 
-func startOverload(t *testing.T, program string, options ...client.Option) *overload {
+func startOverload(t *testing.T, program string) *overload {
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -85,7 +81,7 @@ func startOverload(t *testing.T, program string, options ...client.Option) *over
 	}
 
 	for i := range overloadClients {
-		dd := s.newClient(options...)
+		dd := s.newClient()
 		load.clients = append(load.clients, dd)
 		hold(dd, fmt.Sprint("own/", i))
 		hold(s.newClient(), fmt.Sprint("bystander/", i))
