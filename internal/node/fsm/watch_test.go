@@ -108,3 +108,27 @@ func FuzzLabel(f *testing.F) {
 	f.Add(append([]byte{1}, bytes.Repeat([]byte{0xff}, 11)...))
 	f.Fuzz(func(t *testing.T, label []byte) { watchEntry(t, label) })
 }
+
+func TestWatchForgetsEarlierPositions(t *testing.T) {
+	data, err := command.Encode(command.NewEntry(1, 1, []*command.Command{TryLockCmd("a"), TryLockCmd("b")}))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	// A follower can get the leader's response before or after it applies the entry.
+	for _, forgetsFirst := range []bool{false, true} {
+		machine := fsm.New(fsm.Options{Schema: command.Current, Fatal: func(err error) { t.Error(err) }})
+		watch := machine.StartWatch(watched)
+		if forgetsFirst {
+			watch.Forget(1)
+		}
+		machine.Apply(&raft.Log{Index: 1, Term: 1, Data: data, Extensions: fsm.NewLabel([]fsm.Run{{Batch: watched, Count: 2}})})
+		watch.Forget(1)
+
+		_, hasFirst := watch.Outcome(0)
+		_, hasSecond := watch.Outcome(1)
+		if hasFirst || !hasSecond {
+			t.Errorf("forgets first: %v: has the first outcome: %v, and the second: %v", forgetsFirst, hasFirst, hasSecond)
+		}
+	}
+}
