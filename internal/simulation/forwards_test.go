@@ -13,8 +13,9 @@ import (
 //
 // The checks of L1 and L2 do not excuse these breaks, and allow a request one second. On a LAN, that is
 // enough for many breaks in a row, so each message is drawn separately. At a distance, the recovery from
-// one break takes about a dozen round trips, and a busy follower sends many parts in each. There, a
-// connection breaks by time, and never twice during one request.
+// one break takes about a dozen round trips, so a request can outlast only one. A busy follower also sends
+// many parts in each round trip, and a draw for each would multiply the breaks. There, a connection
+// breaks by time, and never again before the follower has recovered.
 
 // forwardFault says when the connection of a forwarded batch breaks.
 type forwardFault int
@@ -39,10 +40,13 @@ type breakSchedule struct {
 	next map[string]time.Time // by the follower's address
 }
 
-// isForward reports whether an encoded request forwards commands.
-func isForward(request []byte) bool {
+// forwardIn returns the commands that an encoded request forwards, or nil.
+func forwardIn(request []byte) *command.Forward {
 	req, err := command.DecodeRequest(request)
-	return err == nil && req.GetForward() != nil
+	if err != nil {
+		return nil
+	}
+	return req.GetForward()
 }
 
 // drawForwardFault decides what happens to a forwarded batch. A node that has just been elected could
@@ -86,10 +90,13 @@ func (w *world) straggle() time.Duration {
 }
 
 // TestBrokenForwards searches for commands that take effect twice, and for outcomes that a follower
-// makes up. A fifth of the forwarded batches lose their connection, while leaders come and go.
+// makes up. On a LAN, a fifth of the forwarded batches lose their connection, while leaders come and go.
 func TestBrokenForwards(t *testing.T) {
 	all, _ := runSeeds(t, runs{seeds: 10, length: time.Minute}, runs{seeds: 1, length: 8 * time.Second}, forwardOptionsOf)
 
+	if !testing.Short() {
+		checkMinimums(t, all, distantHours(all), minPerDistantHour)
+	}
 	required := []string{"broken forwards", "releases of a shared value"}
 	if !testing.Short() && *seedFlag == 0 {
 		required = append(required, "batches that span entries", "triggered at "+string(forwardResponse))

@@ -26,7 +26,6 @@ var minJudgedPerHour = map[string]int{
 	"S13: reads": 2000, "S13: reads of a held lock": 300, "S13: histories": 40,
 	"S14: states":                800,
 	"S15: acknowledged requests": 3500, "S15: rejected requests": 200, "S15: reported outcomes": 6000,
-	"S15: numbered commands": 3000,
 	"L1: waits":      30,
 	"L2: recoveries": 15,
 	"L3: expiries":   700,

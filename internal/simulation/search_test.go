@@ -21,6 +21,7 @@ func TestTriggeredFaults(t *testing.T) {
 		required = append(required, "triggered: "+a.value.name)
 	}
 	checkCoverage(t, all, hours, minTriggeredPerHour, required)
+	checkOverlapCoverage(t, all)
 }
 
 func triggeredOptionsOf(seed uint64, length time.Duration) options {
