@@ -154,7 +154,7 @@ func TestPrefixMetricsCountEveryProtocolAlike(t *testing.T) {
 			name: "lease that an operator breaks",
 			act: func(srv *servertest.Server, client locker) {
 				client.tryLock()
-				srv.OK("DELETE", countedPath+"/holders?reason=test", "")
+				srv.OK("DELETE", countedPath+"/holders?reason=test&now=true", "")
 			},
 			want: eventCounts{"granted": 1, "revoked": 1},
 		},

@@ -4,13 +4,24 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
 // CanStop reports whether the cluster version lets a Break or a ForgetTask stop a lease. If not, they
-// can only end it at once. It does not block.
-func (s *Service) CanStop() bool { return s.backend.Level() >= command.VersionStopping }
+// can only end it at once.
+func (s *Service) CanStop(client Client) (canStop bool, err error) {
+	if s.backend.Level() >= command.VersionStopping {
+		return true, nil
+	}
+
+	// This node may lag behind the leader, and must not end a lease at once for that reason.
+	err = s.Read(client, func(table *locktable.Table, _ locktable.Time) {
+		canStop = table.Level() >= command.VersionStopping
+	})
+	return canStop, err
+}
 
 // Ended is the result of EndSessions.
 type Ended struct {
@@ -25,24 +36,45 @@ type Ended struct {
 //
 // Unless CanStop, it ends only the shared sessions, always at once, and now fails with
 // apierr.CodeNotYetSupported. If the cluster version rises meanwhile, the lock table starts again
-// under the new rules.
-func (s *Service) EndSessions(client Client, accessToken string, now bool) (Ended, error) {
+// under the new rules. The audit log gets one line for all batches.
+func (s *Service) EndSessions(client Client, accessToken string, now bool) (ended Ended, err error) {
+	event := &AuditEvent{Action: ActionEndSessions, Name: accessToken}
+	err = s.RunAudited(client, acl.Admin, event, func() (err error) {
+		ended, err = s.endSessionsInBatches(client, accessToken, now)
+		event.Holds = ended.Count
+		if ended.ExpiresIn > 0 {
+			event.Detail = detailStopping
+		}
+		return err
+	})
+	return ended, err
+}
+
+func (s *Service) endSessionsInBatches(client Client, accessToken string, now bool) (Ended, error) {
 	var ended Ended
 	var deadline locktable.Time
 	for cursor := ""; ; {
 		batch := &command.EndSessions{AccessToken: accessToken, After: cursor, Now: now}
-		outcome, err := s.Do(client, command.FromEndSessions(batch))
+		outcome, err := s.DoAudited(client, nil, command.FromEndSessions(batch))
+		if err == nil && outcome.Code != locktable.Ended {
+			err = apierr.FromOutcome(&outcome)
+		}
+
 		switch {
+		case err != nil && cursor != "": // err may say that nothing was changed
+			return ended, &apierr.Error{
+				Code:   apierr.CodeUnknown,
+				Cause:  err,
+				Detail: "The request was interrupted, and may have ended only some of the sessions. It is safe to retry it.",
+			}
 		case err != nil:
-			return Ended{}, err
-		case outcome.Code != locktable.Ended:
-			return Ended{}, apierr.FromOutcome(&outcome)
+			return ended, err
 		}
 
 		ended.Count += outcome.Released
 		deadline = max(deadline, outcome.Deadline)
+		ended.ExpiresIn = max(0, deadline.Sub(outcome.Now))
 		if cursor = outcome.Cursor(); cursor == "" {
-			ended.ExpiresIn = max(0, deadline.Sub(outcome.Now))
 			return ended, nil
 		}
 	}

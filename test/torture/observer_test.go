@@ -66,7 +66,7 @@ func replaceElectedLeader(t *testing.T, at *node, value string) {
 	t.Helper()
 	err := eventually(startTimeout, func() error {
 		// This fails if there is no holder. After any other failure, the acquire fails too.
-		_ = at.call(http.MethodDelete, "/v1/locks/scheduler/holders?reason=test", "", nil)
+		_ = at.call(http.MethodDelete, "/v1/locks/scheduler/holders?reason=test&now=true", "", nil)
 		body := fmt.Sprintf(`{"key": %q, "ttl": 3600, "metadata": %q}`, harness.NewKey(), value)
 		return at.call(http.MethodPost, "/v1/locks/scheduler", body, nil)
 	})

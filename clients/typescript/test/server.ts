@@ -150,7 +150,7 @@ export class Server {
 
 	/** Force-releases a lock, as an operator would. */
 	async breakLock(name: string): Promise<void> {
-		await this.request("DELETE", `/v1/locks/${encodeURIComponent(name)}/holders?owner=ops&reason=it+hangs`);
+		await this.request("DELETE", `/v1/locks/${encodeURIComponent(name)}/holders?owner=ops&reason=it+hangs&now=true`);
 	}
 }
 

@@ -172,7 +172,7 @@ func TestClaimOfADeletedTaskIsNotUnknown(t *testing.T) {
 		srv := servertest.Start(t)
 		task := leaseKinds["task"]
 		task.start.send(srv, true)
-		srv.OK("DELETE", "/v1/tasks/job?token=1", "")
+		srv.OK("DELETE", "/v1/tasks/job?token=1&now=true", "")
 
 		wantOrdinaryFailure(srv, task.renew)
 	})

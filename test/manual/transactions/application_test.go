@@ -77,7 +77,7 @@ func (app *application) breakLock(t *testing.T) {
 	t.Helper()
 	_, err := app.operator.Call(t.Context(), client.Request{
 		Method: http.MethodDelete,
-		Path:   "/v1/locks/counter/holders?reason=paused",
+		Path:   "/v1/locks/counter/holders?reason=paused&now=true",
 	})
 	must(t, err)
 }
