@@ -19,8 +19,7 @@ const (
 	maxCycleSteps = 16
 )
 
-const deadlockAdvice = "If each owner is one thread of work, none can proceed: stop one of them, or force-release its lease " +
-	`(with "--only-token" if the lock has other holders). ` +
+const deadlockAdvice = "If each owner is one thread of work, none can proceed: stop one of them, or force-release its lease. " +
 	"Then acquire these locks in the same order everywhere, or in one multi-lock acquire."
 
 // WaitGraph records which owners wait for stuck locks, and which owners hold those locks. The zero
