@@ -39,6 +39,7 @@ const (
 	readsOfValidLeases
 	comparedStates
 	tracedHolders
+	stoppedLeases
 	answeredWaits
 	recoveries
 	timelyExpiries
@@ -90,6 +91,7 @@ var caseKinds = [caseKindCount]struct {
 	readsOfValidLeases:   {"S13", 100, "reads during a valid lease"},
 	comparedStates:       {"S14", 0, "nodes whose final states were compared"},
 	tracedHolders:        {"S15", 300, "holders that were traced to an acquire"},
+	stoppedLeases:        {"S16", 3, "valid leases that were force-released before another grant"},
 	answeredWaits:        {"L1", 40, "waits at a healthy node"},
 	recoveries:           {"L2", 0.4, "recoveries"},
 	timelyExpiries:       {"L3", 10, "unreleased leases whose lock was seen after their expiry"},

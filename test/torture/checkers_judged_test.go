@@ -41,6 +41,7 @@ func TestOnlyJudgedCasesCount(t *testing.T) {
 		},
 		succeededLeases:      {of(afterGrant(acquired("b", 2000, 2001, 2))), only(acquired("a", 0, 2500, 1), acquired("b", 2000, 2001, 2))},
 		succeededRedisLeases: {redis(10), redis(25)},
+		stoppedLeases:        {of(afterEviction(acquired("b", 4, 2001, 2))), of(afterGrant(evicted(2, 2001, 1), acquired("b", 4, 2001, 2)))},
 		fullSemaphores:       {of(afterTwoPermits(permit(acquired("b", 2, 3, 2), 3))), of(afterTwoPermits(permit(acquired("b", 2, 2001, 2), 3)))},
 		comparedNumbers:      {of(afterTwoPermits(permit(acquired("b", 2, 3, 2), 3))), of(afterTwoPermits(permit(acquired("b", 2, 2001, 2), 3)))},
 		joinedReaders:        {of(afterReader(reader(acquired("b", 2, 3, 2)))), of(afterReader(reader(acquired("b", 2, 2001, 2))))},
@@ -114,8 +115,8 @@ func TestTooFewJudgedCasesAreAShortfall(t *testing.T) {
 func TestReportHasOneTotalForEachGuarantee(t *testing.T) {
 	cases := judgedCases{shownHolders: 1200, listsOfHolders: 34, fullWindows: 5}
 	totals := slices.DeleteFunc(strings.Split(cases.String(), "\n"), func(line string) bool { return !strings.HasPrefix(line, "JUDGED") })
-	if len(totals) != 23 || totals[0] != "JUDGED S1 1234" || totals[22] != "JUDGED T9 0" {
-		t.Errorf("got %q, want 23 totals from S1 with 1234 cases to T9 with none", totals)
+	if len(totals) != 24 || totals[0] != "JUDGED S1 1234" || totals[23] != "JUDGED T9 0" {
+		t.Errorf("got %q, want 24 totals from S1 with 1234 cases to T9 with none", totals)
 	}
 }
 
