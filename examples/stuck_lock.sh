@@ -47,8 +47,8 @@ run ask "$LOCK" --owner ops --reason "the backup needs to start" --within 30s
 run renew "$LOCK" "$(cat "$work/worker-3")" | sed "s/$(cat "$work/worker-3")/KEY/"
 asked_at=$(date -u +%FT%T.%NZ)
 
-say "worker-3 does not release the lock. Shut down its host, then force-release the lock."
-run break "$LOCK" --owner ops --reason "worker-3 hung, host shut down" --yes
+say "worker-3 does not release the lock. Shut down its host, then force-release the lock at once."
+run break "$LOCK" --holder worker-3 --now --by ops --reason "worker-3 hung, host shut down" --yes
 granted worker-7
 echo "worker-7 has the lock."
 

@@ -15,7 +15,7 @@ import (
 func (r *server) acquireAndBreak(name string) (key string) {
 	r.t.Helper()
 	key = strings.TrimSpace(r.client("acquire", name, "--ttl", "1h", "--owner", "worker").check(exitcode.OK, "").out)
-	r.client("break", name, "--yes", "--owner", "ops", "--reason", "gone").check(exitcode.OK, "broke")
+	r.client("break", name, "--yes", "--now", "--by", "ops", "--reason", "gone").check(exitcode.OK, "broke")
 	return key
 }
 

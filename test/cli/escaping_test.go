@@ -29,9 +29,10 @@ func TestTextOfOtherClientsStaysText(t *testing.T) {
 		s.client("acquire", "--shared", name+"watched", "--owner", text).check(exitcode.OK, "")
 		return strings.Contains(events[0].String(), "\n") && strings.Contains(events[1].String(), "\n")
 	})
-	s.client("break", name+"watched", "--yes", "--reason", text, "--owner", text).check(exitcode.OK, "")
+	s.client("break", name+"watched", "--yes", "--all", "--now", "--reason", text, "--by", text).check(exitcode.OK, "")
 	s.client("acquire", name, "--tree", "--ttl", "1h", "--owner", text, "--metadata", text).check(exitcode.OK, "")
 	s.client("acquire", "db", "--ttl", "1h", "--owner", text, "--metadata", text).check(exitcode.OK, "")
+	s.client("break", "db", "--yes", "--reason", text, "--by", text).check(exitcode.Held, "")
 	s.client("limit", "set", name[:len(name)-1], "3").check(exitcode.OK, "")
 	claim := func(task string) string {
 		return s.client("task", "claim", task, "--ttl", "1h", "--max-attempts", "1", "--owner", text, "--metadata", text).check(exitcode.OK, "").printed()
@@ -46,7 +47,7 @@ func TestTextOfOtherClientsStaysText(t *testing.T) {
 		outputs[command] = got.out + got.stderr
 	}
 	for _, command := range []string{
-		"ask db --reason " + text, "ls", "show db", "show " + name, "show " + name + "item", "leader db", "history " + name + "watched",
+		"ask db --reason " + text, "ls", "show db", "show " + name, "show " + name + "item", "leader db", "history db", "history " + name + "watched",
 		"acquire db", "acquire " + name + "item", "limit ls", "task ls", "task show " + name, "task show done", "task show failed",
 		"task claim " + name, "task claim done", "task claim failed",
 	} {

@@ -11,8 +11,8 @@ import (
 // A setting that is meant for other commands must not hide rows, or change whom a break affects.
 func TestOnlyTheCommandLineSelects(t *testing.T) {
 	t.Parallel()
-	config := tempFile(t, `{"owner":"ann","only-token":7}`)
-	env := []string{"DOUBLEDUTCH_OWNER=ann", "DOUBLEDUTCH_ONLY_TOKEN=7", "DOUBLEDUTCH_RUNNING=1", "DOUBLEDUTCH_NEEDS_ACTION=1"}
+	config := tempFile(t, `{"owner":"ann","only-token":7,"now":true,"holder":"bob"}`)
+	env := []string{"DOUBLEDUTCH_OWNER=ann", "DOUBLEDUTCH_ONLY_TOKEN=7", "DOUBLEDUTCH_NOW=1", "DOUBLEDUTCH_HOLDER=bob", "DOUBLEDUTCH_RUNNING=1", "DOUBLEDUTCH_NEEDS_ACTION=1"}
 	server, requests := fakeServer(t, respondWith(200, jsonType, `{"locks":[],"tasks":[{"name":"a"}],"broken":1}`))
 	for line, want := range map[string]string{
 		"ls":                                    "",
@@ -20,7 +20,6 @@ func TestOnlyTheCommandLineSelects(t *testing.T) {
 		"task ls":                               "",
 		"task ls --running":                     "only=running",
 		"task ls --needs-action":                "only=needs_action",
-		"break db -y --reason x --token 3":      "owner=ann&reason=x&token=3",
 		"break db -y --reason x --only-token 3": "only_token=3&owner=ann&reason=x",
 	} {
 		doubledutch(t, append(strings.Fields(line), "--json", "--config", config, "--server", server)...).withEnv(env...).check(exitcode.OK, "")

@@ -23,6 +23,7 @@ type deliberateBreak struct {
 
 // The steps that explain several entries.
 const (
+	stepBreakOwner = "Scripts that pass `break --owner`"
 	stepClockReset = "Scripts that reset the cluster's wall clock"
 	stepPatience   = "Programs that use the name `patience`"
 )
@@ -33,6 +34,7 @@ var deliberateBreaks = []deliberateBreak{
 		`^((acquire|task claim) --(reason|value)|elect --(metadata|reason)|run --value) `,
 		"Scripts and configuration files must use each command's own name for the metadata flag",
 	},
+	{"TestCLIKeepsCommandsFlagsAndDefaults", `^break --owner `, stepBreakOwner},
 	{"TestCLIKeepsCommandsFlagsAndDefaults", `--interface accepts seed$`, "Scripts that pass `bench --interface seed`"},
 	{"TestCLIKeepsCommandsFlagsAndDefaults", `^serve --max-(connections|locks|task-memory) .*default`, "Servers that do not set `--max-task-memory`"},
 
