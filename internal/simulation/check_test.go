@@ -22,6 +22,7 @@ func (w *world) check() {
 		w.checkWaits(c)
 		w.checkWakeUps(c)
 		w.checkValidity(c)
+		w.checkStoppedLease(c)
 		w.checkRevocations(c)
 	}
 	reads := map[string][]*read{}

@@ -278,6 +278,10 @@ func (c *client) work(m *keyUse, ttl time.Duration) {
 		cancel()
 		if r.err == nil && r.out.Code != locktable.Renewed {
 			c.count.add("leases lost", 1)
+			if r.out.Code == locktable.Broken && c.chance(60) {
+				c.sleep(0, ttl/2) // its work takes a while to stop
+				c.releaseWithRetries(m)
+			}
 			return
 		}
 	}

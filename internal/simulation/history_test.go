@@ -54,7 +54,7 @@ type keyUse struct {
 	periods  []period
 	released time.Time // when the first release was sent
 	gone     time.Time // when the release was acknowledged
-	broken   time.Time // when an operator broke the lease; filled in from the log before the checks
+	broken   time.Time // when an operator ended the lease at once; filled in from the log before the checks
 	used     time.Time // when the last request was sent or completed
 	usedAt   locktable.Time
 	// The shortest TTL of the renewals whose outcome is unknown, or 0. They can take effect at any time.
@@ -285,7 +285,7 @@ func (c *keyUse) validUntil() time.Time {
 }
 
 // ends returns when the lease ended for the client: at its own deadline or its session's, or when
-// an operator broke it.
+// an operator ended it at once.
 func (c *keyUse) ends() time.Time {
 	end := c.until()
 	if c.session != nil {

@@ -28,7 +28,7 @@ func (oc *oracle) checkEntry(i int, cmds []*command.Command, outs []locktable.Ou
 		}
 	}
 	for _, e := range events {
-		if e.Kind >= locktable.EventTaskClaimed && e.Kind != locktable.EventWithdrawn {
+		if e.Kind >= locktable.EventTaskClaimed && e.Kind != locktable.EventWithdrawn && e.Kind != locktable.EventStopping {
 			oc.taskEvent(i, cmds, e)
 		} else {
 			oc.event(i, e)

@@ -22,6 +22,7 @@ func membersOf(a *command.Acquire) []*command.SetMember {
 func (oc *oracle) recordRenewal(i int, key string, ttl time.Duration, o locktable.Outcome) {
 	at := oc.entries[i].first
 	for _, f := range oc.byKey[key] {
+		oc.checkNotRenewed(i, f, o)
 		if o.Code == locktable.Renewed {
 			f.extended, f.extendedEntry, f.ttl, f.wasRenewed = at, i, cmp.Or(ttl, f.ttl), true
 		}
@@ -158,18 +159,4 @@ func (oc *oracle) blockers(lock string, front []string) (who []*keyRecord) {
 		}
 	}
 	return append(who, oc.holders[lock]...)
-}
-
-// checkBreaks checks S4: a lease is broken only by a Break command that covers its fencing token.
-func (oc *oracle) checkBreaks(i int, cmds []*command.Command, events []locktable.Event) {
-	for _, e := range events {
-		if e.Kind != locktable.EventBroken {
-			continue
-		}
-		ordered := slices.ContainsFunc(cmds, func(c *command.Command) bool { return c.GetBreak().GetUpToToken() >= e.Token })
-		oc.world.judged("S4", "broken leases")
-		if !ordered {
-			oc.world.violated("S4", "entry %d breaks token %d of %s without a Break command", oc.entries[i].index, e.Token, e.Lock)
-		}
-	}
 }

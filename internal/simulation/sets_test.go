@@ -96,9 +96,16 @@ func (c *client) operate() {
 	}
 }
 
-// breakSome breaks the leases of a lock that the operator has seen, sometimes twice.
+// breakSome force-releases the leases of two locks.
 func (c *client) breakSome() {
-	lock := c.lock([]string{"p", "q", "rw", "sem", "d"}[c.rand.IntN(5)], 2)
+	for range 2 {
+		c.breakLock(c.lock([]string{"p", "q", "rw", "sem", "d"}[c.rand.IntN(5)], 2))
+	}
+}
+
+// breakLock force-releases the leases that the operator has seen, sometimes twice. Most commands stop
+// them, and the others end them at once.
+func (c *client) breakLock(lock string) {
 	ctx, cancel := within(clientTimeout)
 	defer cancel()
 	upTo := uint64(0)
@@ -109,7 +116,8 @@ func (c *client) breakSome() {
 		return
 	}
 	for range 1 + c.rand.IntN(2) {
-		c.propose(ctx, c.pick(), command.FromBreak(&command.Break{Name: lock, UpToToken: upTo, Owner: "ops", Reason: "it hangs"}))
+		cmd := &command.Break{Name: lock, UpToToken: upTo, Owner: "ops", Reason: "it hangs", Stop: c.chance(70)}
+		c.propose(ctx, c.pick(), command.FromBreak(cmd))
 	}
 }
 

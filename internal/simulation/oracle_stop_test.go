@@ -1,0 +1,95 @@
+package simulation
+
+import (
+	"slices"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+// This file checks force-releases: S4, and S16, by which a stopping lease keeps its lock until its
+// holder releases it or it expires. Only a Break without Stop excuses a lease from S2.
+
+// hasBreak reports whether cmds has a Break that covers the lease of e, and whose Stop is as given.
+func hasBreak(cmds []*command.Command, e locktable.Event, stop bool) bool {
+	return slices.ContainsFunc(cmds, func(c *command.Command) bool {
+		b := c.GetBreak()
+		return b.GetUpToToken() >= e.Token && (b.GetName() == e.Lock || e.Set > 1) && b.GetStop() == stop
+	})
+}
+
+// checkBreaks checks the leases that entry i has stopped or broken. The other events of the entry have
+// been recorded. oc.mu is held.
+func (oc *oracle) checkBreaks(i int, cmds []*command.Command, events []locktable.Event) {
+	for _, e := range events {
+		if e.Kind != locktable.EventStopping && e.Kind != locktable.EventBroken {
+			continue
+		}
+		f := oc.keys[keyAndLock{e.Key.Reveal(), e.Lock}]
+		g := &f.grants[len(f.grants)-1] // the key is spent, so this is its last lease
+
+		oc.world.judged("S4", "broken leases")
+		index := oc.entries[i].index
+		switch {
+		case e.Kind == locktable.EventStopping && hasBreak(cmds, e, true):
+			oc.world.count.add("leases stopped", 1)
+			g.wasStopped = true
+		case e.Kind == locktable.EventStopping:
+			oc.world.violated("S4", "entry %d stops token %d of %s without a Break command", index, e.Token, e.Lock)
+		case hasBreak(cmds, e, false):
+			g.wasBrokenAtOnce = true
+		case g.wasStopped:
+			oc.checkEndOfStopping(i, cmds, f)
+		case hasBreak(cmds, e, true):
+			oc.world.violated("S16", "entry %d ends token %d of %s at once, instead of stopping it", index, e.Token, e.Lock)
+		default:
+			oc.world.violated("S4", "entry %d breaks token %d of %s without a Break command", index, e.Token, e.Lock)
+		}
+	}
+}
+
+// checkEndOfStopping checks a stopping lease that ends in entry i: its holder has given it up, or it has
+// expired neither early nor late. checkStoppedLease covers the expiry of a lease in a session.
+func (oc *oracle) checkEndOfStopping(i int, cmds []*command.Command, f *keyRecord) {
+	oc.world.judged("S16", "ends of stopping leases")
+	isGivenUp := slices.ContainsFunc(cmds, func(c *command.Command) bool {
+		key := c.GetRelease().GetKey() + c.GetHandOver().GetKey() + c.GetRevoke().GetKey() + c.GetAbandon().GetKey()
+		return key == f.key || f.session != "" && c.GetEndSession().GetId() == f.session
+	})
+	if isGivenUp {
+		oc.world.count.add("stopping leases released", 1)
+		return
+	}
+
+	oc.world.count.add("stopping leases expired", 1)
+	oc.checkNotLate(i, f)
+	if lasted := oc.clock.Sub(oc.entries[f.extendedEntry].clock); lasted < f.ttl {
+		oc.world.violated("S16", "entry %d ends a stopping lease of %s %v after its TTL of %v began, and without a release",
+			oc.entries[i].index, f.lock, lasted, f.ttl)
+	}
+}
+
+// checkNotRenewed checks the outcome of a renewal in entry i, if an earlier entry has stopped its lease.
+func (oc *oracle) checkNotRenewed(i int, f *keyRecord, o locktable.Outcome) {
+	if g := f.live(); g == nil || !g.wasStopped {
+		return
+	}
+	oc.world.judged("S16", "renewals of stopping leases")
+	if o.Code != locktable.Broken {
+		oc.world.violated("S16", "entry %d responds to the renewal of a stopping lease of %s with code %d", oc.entries[i].index, f.lock, o.Code)
+	}
+}
+
+// checkStoppedLease checks S16 in real time: a stopping lease lasts for as long as its client relies on
+// it, whether or not the client has heard of the force-release.
+func (w *world) checkStoppedLease(c *keyUse) {
+	g := w.oracle.leaseOf(c)
+	if g == nil || !g.wasStopped || g.end.IsZero() || len(c.periods) == 0 {
+		return
+	}
+	w.judged("S16", "stopping leases in real time")
+	if g.end.Before(c.ends()) {
+		w.violated("S16", "the stopping token %d of %s ended at %v, but its client relied on it until %v:%s",
+			g.token, c.lock, g.end.Sub(w.started), c.ends().Sub(w.started), w.describe(c))
+	}
+}
