@@ -6,6 +6,7 @@
 // (libraries.go) uses DoubleDutch's production configuration through each of its clients. With
 // -scale, the command instead measures how one durable node behaves with up to a million locks.
 // With -memory, it finds the server limits with which a node fits a given amount of memory.
+// With -overload, it offers DoubleDutch and etcd several times their capacity.
 // With -beside, it compares the server's CPU time with that of another DoubleDutch binary.
 //
 // The command starts and stops all servers itself, on free loopback ports and in a temporary

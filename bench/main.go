@@ -27,6 +27,8 @@ type options struct {
 	clients  bool
 	distance bool
 	memory   bool
+	overload bool
+	quota    int
 	waiters  int
 	most     int
 }
@@ -45,6 +47,8 @@ func main() {
 	flag.BoolVar(&o.clients, "clients", false, "compare the Python, TypeScript and Java clients with their languages' etcd and Redis libraries")
 	flag.BoolVar(&o.distance, "distance", false, "compare with etcd when the nodes are far apart")
 	flag.BoolVar(&o.memory, "memory", false, "check that the default server limits fit 256MiB, 1GiB and 2GiB of memory; -only selects among these sizes")
+	flag.BoolVar(&o.overload, "overload", false, "compare with etcd when the load exceeds the capacity")
+	flag.IntVar(&o.quota, "quota", 0, "used by -overload to start a subprocess that limits the CPU time of this process ID")
 	flag.IntVar(&o.waiters, "waiters", 0, "used by -memory to start a subprocess with this many waiters")
 	flag.IntVar(&o.most, "most", 1_000_000, "with -scale, the largest size to measure")
 	flag.Parse()
@@ -63,6 +67,10 @@ func main() {
 		mode = compareDistances
 	case o.memory:
 		mode = checkMemory
+	case o.overload:
+		mode = compareOverloads
+	case o.quota > 0:
+		mode = enforceQuota
 	case o.waiters > 0:
 		mode = keepWaiting
 	case o.beside != "":
