@@ -16,7 +16,7 @@ import (
 
 // The least number of tests that must pass: about nine tenths of each suite.
 const (
-	minPassed       = 80
+	minPassed       = 88
 	minPassedSetups = 6
 )
 

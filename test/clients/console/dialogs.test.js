@@ -42,6 +42,7 @@ test("closing a dialog whose button is gone moves the focus to the page's conten
 	const page = await open(t, server.url + "/#/lock/db", { clock: Date.now() });
 	await page.getByText("Held", { exact: true }).waitFor();
 	await page.getByRole("button", { name: "Force-release…" }).press("Enter");
+	await page.getByRole("checkbox", { name: "Now" }).check();
 	await page.getByLabel("Reason").press("Enter");
 	await nextRefresh(page);
 	await page.getByText("Free", { exact: true }).waitFor();
@@ -104,7 +105,7 @@ test("a request that has been sent cannot be cancelled, and its outcome is shown
 	await dialog.getByText("The request has been sent.").waitFor();
 
 	await route.continue();
-	await dialog.getByText("Revoked 1 lease.").waitFor();
+	await dialog.getByText("1 lease is stopping.").waitFor();
 	await page.keyboard.press("Escape");
 	assert.equal(await focusAfterDialog(page), "main");
 });
@@ -123,7 +124,7 @@ for (const [failure, fail] of Object.entries({
 	});
 }
 
-test("the force-release dialog mentions the other locks of a multi-lock", async (t) => {
+test("the force-release dialog mentions the other locks of a multi-lock, and the lock delay", async (t) => {
 	const server = await serve(t);
 	await server.request("POST", "/v1/locks", { names: ["a", "b", "c"], owner: "mover", ttl: 600, lock_delay: 90 });
 	await server.acquire("plain", { ttl: 600 });
@@ -137,6 +138,7 @@ test("the force-release dialog mentions the other locks of a multi-lock", async 
 
 	const text = await dialogText("a");
 	assert.match(text, /mover also loses the 2 other locks that it acquired in the same request\./);
+	assert.match(text, /Afterwards, a lock delay blocks all new holders for 1m30s\./);
 	assert.doesNotMatch(await dialogText("plain"), /other lock|delay/);
 });
 

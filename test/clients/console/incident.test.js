@@ -24,8 +24,9 @@ test("an incident can be diagnosed and resolved with only a mouse", async (t) =>
 	assert.equal(await page.getByRole("table", { name: "Queue" }).getByRole("row").count(), 11);
 	await page.getByRole("button", { name: "Force-release…" }).click();
 	await page.getByText("report@web-1 is next in the queue (10 waiters).").waitFor();
+	await page.getByRole("checkbox", { name: "Now" }).check();
 	await page.getByRole("button", { name: "Force-release", exact: true }).click();
-	await page.getByText("Revoked 1 lease.").waitFor();
+	await page.getByText("1 lease has ended.").waitFor();
 	await page.getByRole("button", { name: "Close" }).click();
 	await holders.getByRole("cell", { name: "report@web-1", exact: true }).waitFor();
 	assert.equal((await waiting[0]).http, 200);
@@ -38,8 +39,9 @@ test("an incident can be diagnosed and resolved with only a mouse", async (t) =>
 	await page.getByRole("table", { name: "Locks" }).getByRole("link", { name: "customers" }).click();
 	await page.getByRole("button", { name: "Force-release…" }).click();
 	await page.getByText("import@db-1 is next in the queue (1 waiter).").waitFor();
+	await page.getByRole("checkbox", { name: "Now" }).check();
 	await page.getByRole("button", { name: "Force-release", exact: true }).click();
-	await page.getByText(/Revoked/).waitFor();
+	await page.getByText("1 lease has ended.").waitFor();
 	assert.equal((await waiting.at(-1)).http, 200);
 });
 
@@ -51,13 +53,14 @@ test("one holder of a semaphore can be force-released without the others", async
 	const dialog = page.getByRole("dialog");
 	await page.getByRole("button", { name: "Force-release dead" }).click();
 	assert.doesNotMatch(await dialog.innerText(), /\b(older|newer)/);
+	await page.getByRole("checkbox", { name: "Now" }).check();
 	await dialog.getByRole("button", { name: "Force-release this holder" }).click();
-	await dialog.getByText("Revoked 1 lease.").waitFor();
+	await dialog.getByText("1 lease has ended.").waitFor();
 	await dialog.getByRole("button", { name: "Close" }).click();
 
 	// The holder leaves while the dialog is open.
 	await page.getByRole("button", { name: "Force-release gone" }).click();
-	await server.request("DELETE", "/v1/locks/gpu/holders?reason=test&only_token=" + (await holders())[1].token);
+	await server.request("DELETE", "/v1/locks/gpu/holders?reason=test&now=true&only_token=" + (await holders())[1].token);
 	await dialog.getByRole("button", { name: "Force-release this holder" }).click();
 	await dialog.getByText("this holder has already released or lost the lock").waitFor();
 	await dialog.getByRole("button", { name: "Cancel" }).click();
@@ -66,7 +69,7 @@ test("one holder of a semaphore can be force-released without the others", async
 	await nextRefresh(page);
 	await page.getByRole("button", { name: "Force-release all 2 leases…" }).click();
 	await dialog.getByRole("button", { name: "Force-release all 2 leases" }).click();
-	await dialog.getByText("Revoked 2 leases.").waitFor();
+	await dialog.getByText("2 leases are stopping.").waitFor();
 });
 
 test("the first page tells a dead holder, a hung one and a subtree lock from a healthy leader", async (t) => {

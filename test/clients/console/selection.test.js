@@ -71,8 +71,9 @@ test("a force-release spares a holder that the held-back table does not show", a
 	assert.match(affected, /ada/);
 	assert.doesNotMatch(affected, /bob/);
 
+	await page.getByRole("checkbox", { name: "Now" }).check();
 	await page.getByRole("dialog").getByRole("button", { name: /^Force-release/ }).click();
-	await page.getByText("Revoked").waitFor();
+	await page.getByText("1 lease has ended.").waitFor();
 	const { holders } = await server.request("GET", "/v1/locks/gpu");
 	assert.deepEqual(holders.map(({ owner }) => owner), ["bob"]);
 });

@@ -21,8 +21,9 @@ async function findAndForceRelease(server, page) {
 	assert.equal(await status(page), "live");
 
 	await page.getByRole("button", { name: "Force-release…" }).click();
+	await page.getByRole("checkbox", { name: "Now" }).check();
 	await page.getByLabel("Reason").press("Enter");
-	await page.getByText("Revoked 1 lease.").waitFor();
+	await page.getByText("1 lease has ended.").waitFor();
 	await page.getByRole("button", { name: "Close" }).click();
 	assert.equal((await server.request("GET", "/v1/locks/" + encodeURIComponent(lockName))).held, false);
 }

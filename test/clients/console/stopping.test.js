@@ -1,0 +1,101 @@
+// Tests force-releases that stop the holder first, and how each view shows a stopping lease.
+import assert from "node:assert/strict";
+import { after, test } from "node:test";
+import { assertAccessible, closeBrowser, idle, nextRefresh, open, serve } from "./harness.js";
+import { waitForQueue } from "./incident.js";
+
+after(closeBrowser);
+
+const mainText = (page) => page.locator("main").innerText();
+
+/** Opens the force-release dialog, and returns it. */
+async function openDialog(page) {
+	await idle(page);
+	await page.getByRole("button", { name: "Force-release…" }).click();
+	return page.getByRole("dialog");
+}
+
+/** Confirms a dialog, closes it, and returns the outcome that it showed. */
+async function confirm(page) {
+	await page.getByLabel("Reason").press("Enter");
+	await idle(page);
+	const outcome = await page.getByRole("dialog").getByRole("status").innerText();
+	await page.getByRole("button", { name: "Close" }).click();
+	await nextRefresh(page);
+	return outcome;
+}
+
+test("a force-release stops the holder first, and ends the lease only with Now", async (t) => {
+	const server = await serve(t);
+	await server.acquire("db", { owner: "writer", ttl: 600 });
+	const next = server.acquire("db", { owner: "next", ttl: 600, wait: 600 });
+	await waitForQueue(server, "db", 1);
+	const page = await open(t, server.url + "/#/lock/db", { clock: Date.now(), bypassCSP: true });
+	const now = page.getByRole("checkbox", { name: "Now" });
+	const holders = page.getByRole("table", { name: "Holders" });
+
+	const dialog = await openDialog(page);
+	assert.match(await dialog.innerText(), /The holder is told to stop .* which can take \d+m\d\ds\./);
+	assert.equal(await now.isChecked(), false);
+	assert.match(await confirm(page), /^1 lease is stopping\. .* which can take \d+m\d\ds\./);
+	assert.match(await holders.innerText(), /writer stopping/);
+
+	await openDialog(page);
+	assert.match(await dialog.innerText(), /already been told to stop/);
+	await now.check();
+	assert.equal(await confirm(page), "1 lease has ended.");
+	assert.equal((await next).http, 200);
+	assert.doesNotMatch(await mainText(page), /stopping|told to stop/);
+
+	await openDialog(page);
+	assert.equal(await now.isChecked(), false, "the choice is remembered for the next holder");
+	await page.clock.resume();
+	await assertAccessible(page);
+});
+
+test("below cluster version 12, the dialog warns that the lease ends immediately", async (t) => {
+	const server = await serve(t, "--max-cluster-version", "11");
+	await server.acquire("db", { owner: "writer", ttl: 600 });
+	const page = await open(t, server.url + "/#/lock/db", { clock: Date.now() });
+
+	const dialog = await openDialog(page);
+	assert.match(await dialog.innerText(), /The cluster version is 11\. Below 12, a lease ends immediately/);
+	assert.doesNotMatch(await dialog.innerText(), /told to stop|Now/);
+	assert.equal(await confirm(page), "1 lease has ended.");
+	assert.match(await mainText(page), /Free/);
+});
+
+test("a stopping lease is marked on its lock's page, in the history and in both lists", async (t) => {
+	const server = await serve(t);
+	await server.request("POST", "/v1/locks/leader", { owner: "host-1", ttl: 600 }, { "Lock-Election": "true" });
+	await server.acquire("gpu", { owner: "healthy", ttl: 600, slots: 2 });
+	const { token } = await server.acquire("gpu", { owner: "hung", ttl: 600, slots: 2 });
+	const query = new URLSearchParams({ owner: "<i>ann</i>", reason: "<b>hangs</b>" });
+	assert.equal((await server.request("DELETE", `/v1/locks/leader/holders?${query}`)).http, 202);
+	assert.equal((await server.request("DELETE", `/v1/locks/gpu/holders?${query}&only_token=${token}`)).http, 202);
+
+	const page = await open(t, server.url + "/#/lock/gpu");
+	await page.locator(".timeline").waitFor();
+	assert.match(await mainText(page), /1 holder was told to stop by <i>ann<\/i>: <b>hangs<\/b>/);
+	const holders = page.getByRole("table", { name: "Holders" }).locator("td:first-child");
+	assert.deepEqual(await holders.allInnerTexts(), ["healthy", "hung stopping"]);
+	assert.deepEqual(await page.locator(".timeline title").allTextContents(), ["healthy, current holder", "hung, current holder, stopping"]);
+
+	await page.getByRole("link", { name: "Locks" }).click();
+	await page.getByRole("row", { name: /^gpu .*healthy and 1 more some stopping/ }).waitFor();
+	await page.getByRole("link", { name: "Elections" }).click();
+	await page.getByRole("table", { name: "Elections" }).getByRole("cell", { name: "host-1 stopping" }).waitFor();
+});
+
+test("a task whose claim is stopping says so, and offers no action", async (t) => {
+	const server = await serve(t);
+	const { token } = await server.request("POST", "/v1/tasks/report", { owner: "cron-1", ttl: 600, every: 365 * 86400 });
+	assert.equal((await server.request("DELETE", "/v1/tasks/report?token=" + token)).http, 202);
+
+	const page = await open(t, server.url + "/#/task/report", { clock: Date.now() });
+	await idle(page);
+	assert.match(await mainText(page), /Status\s+stopping\s+Stopping\s+The running attempt was told to stop/);
+	assert.equal(await page.locator("main button").count(), 0);
+	await page.getByRole("link", { name: "Tasks" }).click();
+	await page.getByRole("row", { name: /^report stopping/ }).waitFor();
+});
