@@ -34,6 +34,10 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
+	if roundTrip := os.Getenv(roundTripEnv); roundTrip != "" {
+		fmt.Fprintln(os.Stderr, serveDelay(roundTrip, os.Args[1], os.Args[2]))
+		os.Exit(99)
+	}
 	os.Exit(m.Run())
 }
 

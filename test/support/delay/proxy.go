@@ -1,5 +1,5 @@
-// Package delay is a TCP proxy that makes a server on this machine seem far away, for benchmarks.
-// It adds latency, but no jitter or packet loss.
+// Package delay is a TCP proxy that makes a server on this machine seem far away, for tests and
+// benchmarks. It adds latency, but no jitter or packet loss.
 package delay
 
 import (
@@ -30,6 +30,13 @@ func Serve(l net.Listener, target string, roundTrip time.Duration) {
 			relay(out, in, roundTrip/2, sleep)
 		}()
 	}
+}
+
+// Join starts to pass the data of each connection to the other, delayed by half of roundTrip. Unlike
+// Serve, it works in a testing/synctest bubble.
+func Join(a, b net.Conn, roundTrip time.Duration) {
+	go relay(a, b, roundTrip/2, time.Sleep)
+	go relay(b, a, roundTrip/2, time.Sleep)
 }
 
 // relay passes on each chunk of data, and finally the end of the stream, oneWay after it arrived.
