@@ -183,14 +183,12 @@ func rejectCommand(_ context.Context, req *command.PeerRequest, deliver deliverF
 	return resp, nil
 }
 
-// answerAsPreviousRelease imitates a leader that knows neither Forward.position nor Forwarded.distance.
-func answerAsPreviousRelease(_ context.Context, req *command.PeerRequest, deliver deliverFunc) (*command.PeerResponse, error) {
-	req.GetForward().Position = 0
-	resp := deliver()
-	if forwarded := resp.GetForwarded(); forwarded != nil {
-		forwarded.Distance = nil
-	}
-	return resp, nil
+// answerAsPreviousRelease imitates a leader that does not set Forwarded.distance, and whose commands find
+// nothing to release. It responds as quickly as one next to its quorum, so that parts would pay.
+func answerAsPreviousRelease(req *command.PeerRequest) *command.PeerResponse {
+	notHeld := []*command.WireOutcome{{Code: uint32(locktable.NotHeld)}}
+	forwarded := &command.Forwarded{Outcomes: slices.Repeat(notHeld, len(req.GetForward().GetCommands()))}
+	return &command.PeerResponse{Op: &command.PeerResponse_Forwarded{Forwarded: forwarded}}
 }
 
 func TestBusyDistantFollowerNeedsTwoRoundTrips(t *testing.T) {
@@ -388,12 +386,12 @@ func TestLeaderOfPreviousReleaseGetsNoParts(t *testing.T) {
 					if req.GetTerm() == firstTerm {
 						return passOn(ctx, req, deliver)
 					}
-					return answerAsPreviousRelease(ctx, req, deliver)
+					return answerAsPreviousRelease(req), nil
 				})
 				transferred := make(chan error, 1)
 				time.AfterFunc(forwardRoundTrip, func() { transferred <- c.leader.Transfer(c.third.Store.Name()) })
 				if !isBusy {
-					time.Sleep(10 * forwardRoundTrip)
+					time.Sleep(3 * time.Second) // until the follower has measured the distance to its new leader
 				}
 
 				errs := c.keepSending(15*forwardRoundTrip, releaseValue("free"))()
