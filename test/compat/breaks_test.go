@@ -55,6 +55,11 @@ var deliberateBreaks = []deliberateBreak{
 		`troubleshooting.md/line_(35|89)$|^TestQuickStartTerminalsTakeTurns$`,
 		"Applications that store fencing tokens in 32 bits",
 	},
+	{
+		"TestPreviousManualRunsOnTheCurrentBuild/shell-Go-Python",
+		`troubleshooting.md/line_116$|^TestTranscripts/stuck_lock.sh$`,
+		stepBreakOwner,
+	},
 }
 
 func TestEachBreakHasAnUpgradeStep(t *testing.T) {
