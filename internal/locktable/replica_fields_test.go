@@ -56,6 +56,7 @@ var mayDiffer = map[string]string{
 	"grant.Table.holdings":  onlyCache,
 	"grant.lockExtra.ranks": onlyCache,
 
+	"grant.Table.campaigned":  onlyHint,
 	"grant.Claim.reentered":   onlyHint,
 	"task.Task.queueExamined": onlyHint,
 	"task.Task.mayHaveNewer":  onlyHint,
