@@ -77,10 +77,12 @@ func PrintRawJSON(w io.Writer, raw []byte) error {
 // Decode decodes a response. It ignores unknown fields, because the server may be newer.
 func Decode(raw []byte, into any) error {
 	if err := json.Unmarshal(raw, into); err != nil {
-		return fmt.Errorf("cannot decode the server's response: %w", err)
+		return undecodable(err)
 	}
 	return nil
 }
+
+func undecodable(err error) error { return fmt.Errorf("cannot decode the server's response: %w", err) }
 
 // FormatSeconds formats a duration compactly: 350ms, 12s, 3m05s, 2h10m, 5d3h.
 func FormatSeconds(seconds float64) string {

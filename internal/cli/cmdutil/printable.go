@@ -34,7 +34,15 @@ func Printable(text string) string {
 		}
 		return '\uFFFD'
 	}, text)
-	return lineCommand.ReplaceAllString(inlineCommand.ReplaceAllString(text, "$1 ["), "$1 $2")
+
+	// The expressions are slow, and a listing has millions of cells that cannot match them.
+	if strings.Contains(text, "#") {
+		text = inlineCommand.ReplaceAllString(text, "$1 [")
+	}
+	if strings.Count(text, ":") >= 2 {
+		text = lineCommand.ReplaceAllString(text, "$1 $2")
+	}
+	return text
 }
 
 // PrintableOnTerminal is for text that a script reads, and that must therefore reach a pipe or a
@@ -55,6 +63,9 @@ func PrintableOnTerminal(w io.Writer, text string) string {
 func PrintableJSON(text string) string {
 	// Outside strings, JSON has neither "#" nor any unprintable character but white space.
 	text = inlineCommand.ReplaceAllString(text, `$1\u005b`)
+	if !strings.ContainsFunc(text, func(r rune) bool { return r >= '\x7f' }) {
+		return text
+	}
 
 	var b strings.Builder
 	for _, r := range text {

@@ -27,3 +27,20 @@ func TestCheckedRoutesExist(t *testing.T) {
 		}
 	}
 }
+
+func TestHasField(t *testing.T) {
+	for body, want := range map[string]bool{
+		`{"locks":[]}`:                 true,
+		`{"a":{"b":[1]},"tasks":null}`: true,
+		`{"locks":[ never read`:        true,
+		`{"a":{"locks":[]}}`:           false,
+		`{"a":"locks"}`:                false,
+		`["locks"]`:                    false,
+		`{"a":`:                        false,
+		``:                             false,
+	} {
+		if got := hasField([]byte(body), []string{"locks", "tasks"}); got != want {
+			t.Errorf("%s: got %v", body, got)
+		}
+	}
+}
