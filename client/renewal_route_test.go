@@ -1,6 +1,7 @@
 package client
 
 import (
+	"io"
 	"net/http"
 	"runtime"
 	"slices"
@@ -63,6 +64,46 @@ func TestRenewalStartsWhereTheLastOneWasServed(t *testing.T) {
 					t.Errorf("the renewals went to %v, want %v", got, test.want)
 				}
 			})
+		})
+	}
+}
+
+func TestWhichFailuresCloseTheReservedConnection(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("this system has no connection pool")
+	}
+	renewal := &request{method: http.MethodPost, path: "/renew", uselessAfter: never, retryTimeout: -1}
+	acquire := &request{method: http.MethodPost, path: "/x", retryTimeout: -1}
+	timeout := func(c *call, sent *attempt) { c.noteTimeout(sent) }
+	broken := func(c *call, sent *attempt) { c.receive(attemptResult{attempt: sent, err: io.EOF}) }
+	denied := func(c *call, sent *attempt) {
+		c.receive(attemptResult{attempt: sent, problem: &Problem{Status: http.StatusUnauthorized}})
+	}
+
+	for name, test := range map[string]struct {
+		req    *request
+		fail   func(*call, *attempt)
+		closes bool
+	}{
+		"the timeout of an acquire":           {acquire, timeout, false},
+		"the broken connection of an acquire": {acquire, broken, false},
+		"a 401 for an acquire":                {acquire, denied, true},
+		"the timeout of a renewal":            {renewal, timeout, true},
+		"the broken connection of a renewal":  {renewal, broken, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			server, connections := countingServer(t, func(http.ResponseWriter, *http.Request) {})
+			c := clientFor(t, nil, server)
+			c.do(t.Context(), renewal, nil)
+
+			sent := c.newAttempt(c.balancer.endpoints[0])
+			sent.mayBeSent.Store(true)
+			test.fail(c.newCall(test.req, nil), sent)
+
+			c.do(t.Context(), renewal, nil)
+			if closed := connections.Load() > 1; closed != test.closes {
+				t.Errorf("the connection was closed: %v, want %v", closed, test.closes)
+			}
 		})
 	}
 }

@@ -69,6 +69,22 @@ func TestWhichRequestsWaitInTheInputQueue(t *testing.T) {
 	}
 }
 
+func TestShutdownServesTheWaitingInput(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv, _, _ := servertest.StartTLS(t)
+		srv.UseTLS(false)
+		stallInput(srv.Server, time.Minute)
+		time.AfterFunc(time.Second, func() { _ = srv.Server.Shutdown(t.Context()) })
+
+		start := time.Now()
+		srv.Want(404, "*", "GET", "/nowhere", "")
+		if took := time.Since(start); took != time.Second {
+			t.Errorf("the request took %v, although the shutdown began after 1s", took)
+		}
+		time.Sleep(time.Minute)
+	})
+}
+
 func TestWaitingInputMakesTheServerBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv, _, _ := servertest.StartTLS(t)

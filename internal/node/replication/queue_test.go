@@ -36,6 +36,18 @@ func TestQueueOrderAndBounds(t *testing.T) {
 	}
 }
 
+func TestBacklogIsMoreThanAFullBatch(t *testing.T) {
+	r := &Replicator{queue: newQueue()}
+	for queued := 1; queued <= maxBatch+1; queued++ {
+		if err := r.queue.put(&request{cmd: &command.Command{}, queueLimit: maxQueued}); err != nil {
+			t.Fatal(err)
+		}
+		if got := r.HasBacklog(); got != (queued > maxBatch) {
+			t.Fatalf("with %d queued commands, HasBacklog() = %v", queued, got)
+		}
+	}
+}
+
 // Shutdown must also wait for a background command that has just been taken from the queue.
 func TestQueueIsBusyUntilBackgroundCommandFinishes(t *testing.T) {
 	q := newQueue()
