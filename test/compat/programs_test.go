@@ -5,6 +5,7 @@ package compat
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/support/releases"
@@ -25,7 +26,24 @@ func TestPreviousManualRunsOnTheCurrentBuild(t *testing.T) {
 // The scenarios stand for programs that still use the previous libraries.
 func TestPreviousLibrariesWorkWithTheCurrentServer(t *testing.T) {
 	installNodeModules(t, previous.root)
+	makeOperatorActAtOnce(t)
 	requireGoTestsPass(t, previous.root, "./test/clients/conformance", "^TestConformance$/^(go|python-.*|typescript|java)$")
+}
+
+// makeOperatorActAtOnce applies the upgrade step for force-releases to the operator in the previous
+// scenarios, who removes rivals that never release. The libraries stay as they are.
+func makeOperatorActAtOnce(t *testing.T) {
+	t.Helper()
+	path := filepath.Join(previous.root, "test/clients/conformance/step_test.go")
+	steps, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	addNow := strings.NewReplacer(`/holders?reason=test"`, `/holders?reason=test&now=true"`, `?token=%d"`, `?token=%d&now=true"`)
+	if err := os.WriteFile(path, []byte(addNow.Replace(string(steps))), 0o600); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // previousManual is the manual, its example programs, and the tests that list their runnable blocks.
