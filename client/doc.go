@@ -19,14 +19,15 @@
 //
 // A lease is renewed in the background after each third of its TTL, through any endpoint that
 // responds. As long as [Lease.Err] is nil and [Lease.Context] is not done, no other client is
-// granted the lock, unless an operator force-releases it. The context is cancelled before the server
-// can expire the lease:
+// granted the lock, unless an operator force-releases it with --now. The context is cancelled before
+// the server can expire the lease:
 //
 //	deadline = send time of the last acknowledged request + remaining TTL − 1% − margin
 //
 // The deadline uses the monotonic clock, so changes to the wall clock do not affect it. If a server
 // reports that the lease is gone, for example because an operator broke the lock, the context is
-// cancelled immediately. A lost lease never becomes valid again.
+// cancelled immediately. A lost lease never becomes valid again. Unlock it when its work has ended,
+// because a force-released lease keeps its lock until then, or until it expires.
 //
 // Each acquire has a lock key, a random secret that the client generates. If a response is lost,
 // the client retries with the same key, on another endpoint if necessary. Retries are idempotent:
