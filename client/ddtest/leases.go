@@ -144,9 +144,9 @@ func tokensOf(holders []locktable.HolderInfo) (tokens []uint64) {
 	return tokens
 }
 
-// Break force-releases the lock, like "doubledutch break". The holders' next requests fail with
-// status 409, the code "broken" and the reason. Break does nothing if the lock is not held, and fails
-// the test if the server rejects the name or the reason.
+// Break force-releases the lock at once, like "doubledutch break --all --now". The holders' next
+// requests fail with status 409, the code "broken" and the reason. Break does nothing if the lock is
+// not held, and fails the test if the server rejects the name or the reason.
 func (s *Server) Break(name, reason string) {
 	s.t.Helper()
 

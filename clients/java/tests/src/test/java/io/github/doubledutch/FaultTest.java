@@ -18,6 +18,10 @@ import io.github.doubledutch.wire.Proxies;
 import io.github.doubledutch.wire.Reply;
 import io.github.doubledutch.wire.Request;
 import io.github.doubledutch.wire.Transport;
+import java.net.URI;
+import java.net.http.HttpClient;
+import java.net.http.HttpRequest;
+import java.net.http.HttpResponse.BodyHandlers;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -95,6 +99,31 @@ class FaultTest {
 
 		Lease other = dd.lock("long");
 		assertThrows(RefusedException.class, () -> other.closeLater(Duration.ofDays(9999)));
+	}
+
+	@Test
+	void closeLaterReleasesAStoppingLease(TestServer server) throws Exception {
+		DoubleDutch dd = DoubleDutch.connect(server.url());
+		Lease lease = dd.request("stopping").ttl(Duration.ofHours(1)).lock();
+		URI holders = URI.create(server.url() + "/v1/locks/stopping/holders?reason=test");
+		HttpClient.newHttpClient()
+				.send(HttpRequest.newBuilder(holders).DELETE().build(), BodyHandlers.discarding());
+		assertTrue(dd.show("stopping").held());
+
+		assertThrows(LeaseLostException.class, () -> lease.closeLater(Duration.ofSeconds(1)));
+		assertFalse(dd.show("stopping").held());
+	}
+
+	@Test
+	void breakHoldEndsAllLeasesAtOnce(TestServer server) {
+		DoubleDutch dd = DoubleDutch.connect(server.url());
+		Lease first = dd.request("readers").shared().lock();
+		Lease second = dd.request("readers").shared().lock();
+
+		server.breakHold("readers", "test");
+		assertFalse(dd.show("readers").held());
+		assertThrows(LeaseLostException.class, first::close);
+		assertThrows(LeaseLostException.class, second::close);
 	}
 
 	@Test
