@@ -32,6 +32,14 @@ type Holder struct {
 	TTL             time.Duration // 0 in a Problem
 	ExpiresIn       time.Duration // at the time of the response
 	Set             int           // number of locks in the lease; 0 for a single lock
+	Stopping        *Stop         // nil unless an operator has force-released the lease
+}
+
+// Stop describes the force-release of a lease or task claim that is stopping. To its holder, such a
+// lease has ended. It keeps its locks until the holder releases it or it expires.
+type Stop struct {
+	By     string // the operator, if known
+	Reason string
 }
 
 // UnmarshalJSON decodes a holder from the HTTP API.

@@ -21,6 +21,18 @@ export interface Holder {
 	readonly permits: readonly number[];
 	/** The number of locks in a multi-lock lease; 0 for a single lock. */
 	readonly set: number;
+	/** Present if an operator has force-released the lease. */
+	readonly stopping?: Stop;
+}
+
+/**
+ * The force-release of a lease or task claim that is stopping. To its holder, such a lease has
+ * ended. It keeps its locks until the holder releases it or it expires.
+ */
+export interface Stop {
+	/** The operator, or an empty string if that is unknown. */
+	readonly by: string;
+	readonly reason: string;
 }
 
 /**
@@ -176,6 +188,8 @@ export interface TaskInfo {
 	/** The current scheduled run, if the task has a schedule. */
 	readonly slot: Slot | undefined;
 	readonly queueLength: number;
+	/** Present if an operator has force-released the claim. */
+	readonly stopping?: Stop;
 }
 
 /** The period of one scheduled run, according to the cluster's wall clock. */
@@ -201,7 +215,13 @@ export function holderOf(fields: Fields): Holder {
 		take: fields.number("take") || 1,
 		permits: fields.numbers("permits"),
 		set: fields.number("set"),
+		...stoppingOf(fields),
 	};
+}
+
+function stoppingOf(fields: Fields): { stopping?: Stop } {
+	const stop = fields.object("stopping");
+	return stop ? { stopping: { by: stop.text("by"), reason: stop.text("reason") } } : {};
 }
 
 /** Returns the blocker that a lock, a waiter or an error response names, if any. */
@@ -314,6 +334,7 @@ export function taskInfoOf(fields: Fields): TaskInfo {
 		expiresInMs: fields.ms("expires_in"),
 		ended: fields.date("ended"),
 		claimableInMs: fields.ms("claimable_in"),
+		...stoppingOf(fields),
 		forgottenInMs: fields.ms("forgotten_in"),
 		slot: slot && slotOf(slot),
 		queueLength: fields.number("queue_length"),

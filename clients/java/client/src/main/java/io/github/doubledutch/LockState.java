@@ -42,6 +42,15 @@ public record LockState(String name, boolean held, List<Holder> holders, long ho
 				: Duration.ZERO;
 	}
 
+	/** Returns the force-release of a holder in {@link #holders}, if its lease is stopping. */
+	public Optional<Stop> stopping(Holder holder) {
+		return new JsonObject(more).objects("holders").stream()
+				.filter(json -> json.integer("token") == holder.token() && json.has("stopping"))
+				.map(json -> json.object("stopping"))
+				.map(stop -> new Stop(stop.text("by"), stop.text("reason")))
+				.findFirst();
+	}
+
 	static LockState of(JsonObject json) {
 		List<Waiter> queue = json.objects("queue").stream()
 				.map(waiter ->
