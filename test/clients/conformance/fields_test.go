@@ -11,10 +11,10 @@ var expectations = []string{"want", "says", "within", "lasts", "permits", "block
 // their fields to the server or a driver, because those reject the fields that they do not know.
 var runnerFields = map[string][]string{
 	"rival":      {"name", "wait"},
-	"break":      {"name"},
+	"break":      {"name", "now"},
 	"complete":   {"name", "key"},
 	"fail":       {"name", "key"},
-	"forget":     {"name"},
+	"forget":     {"name", "now"},
 	"state":      {"name"},
 	"task_state": {"name"},
 	"await":      {"lease"},
@@ -38,6 +38,7 @@ var runnerFields = map[string][]string{
 
 	"rotate":              {},
 	"revoke":              {},
+	"end_sessions":        {},
 	"store_secret":        {},
 	"renew_certificate":   {"server"},
 	"reject_certificates": {"server"},

@@ -64,7 +64,7 @@ func TestFollowerExamples(t *testing.T) {
 
 	// The streams stay open, but the read after the next event fails.
 	front.inject(fault{Kind: "unauthorized"})
-	direct.http(http.MethodDelete, "/v1/locks/scheduler/holders?reason=test", nil)
+	direct.http(http.MethodDelete, "/v1/locks/scheduler/holders?reason=test&now=true", nil)
 	wantOutput("unknown leader: ")
 
 	elect("host-2")

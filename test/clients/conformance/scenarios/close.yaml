@@ -58,6 +58,6 @@
     - {op: acquire, lock: $a, wait: -1, lease: waiter, background: true}
     - {op: state, name: $a, want: {queue_length: 1}}
     - {op: close}
-    - {op: break, name: $a}
+    - {op: break, name: $a, now: true}
     - {op: await, lease: waiter}
     - {op: check, lease: waiter}

@@ -104,7 +104,7 @@
     - {op: responded, method: POST, status: 202}
     - {op: kill_connections, count: 0, kind: silent}
     - {op: dead_requests, at_least: 1}
-    - {op: break, name: $a}
+    - {op: break, name: $a, now: true}
     - {op: await, lease: l}
     # The CLI also reads the lock while it waits, which may happen before it has noticed the silence.
     - {op: dead_posts, at_most: 1}

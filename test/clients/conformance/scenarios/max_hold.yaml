@@ -45,7 +45,7 @@
     - {op: rival, name: $a}
     - {op: acquire, lock: $a, ttl: 3600, wait: -1, max_hold: 8, lease: l, background: true}
     - {op: rival, name: $a, wait: 9, want: held}
-    - {op: break, name: $a}
+    - {op: break, name: $a, now: true}
     - {op: await, lease: l}
     - {op: check, lease: l}
 
@@ -96,7 +96,7 @@
     - {op: fault, kind: hold, method: DELETE, times: 1}
     - {op: end_session, session: s, background: true}
     - {op: fault_over, want: ok|lost|other}
-    - {op: break, name: $a}
+    - {op: break, name: $a, now: true}
     - {op: await, lease: l, want: lost|other, says: [was released]}
     - {op: resume}
     - {op: await, want: ok|unknown}

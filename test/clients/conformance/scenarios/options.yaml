@@ -28,7 +28,7 @@
   forms: [lock, names, any]
   steps:
     - {op: acquire, lock: $a, lock_delay: 600}
-    - {op: break, name: $a}
+    - {op: break, name: $a, now: true}
     - {op: state, name: $a, want: {holder_count: 0}}
     - {op: acquire, lock: $a, want: held}
 

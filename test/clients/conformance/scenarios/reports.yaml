@@ -35,7 +35,7 @@
     - {op: fault, kind: hold, path: /complete, times: 1}
     - {op: once, name: $t, ttl: 6, lease: l, background: true}
     - {op: fault_over}
-    - {op: forget, name: $t}
+    - {op: forget, name: $t, now: true}
     - {op: claim, name: $t, key: "{key}", want: {status: claimed}}
     - {op: responded, method: POST, path: /renew, status: 409}
     - {op: resume}
@@ -113,7 +113,7 @@
     - {op: fault, kind: hold, path: /complete, times: 1}
     - {op: once, name: $t, ttl: 3600, keep: 0, lease: l, background: true}
     - {op: fault_over}
-    - {op: forget, name: $t}
+    - {op: forget, name: $t, now: true}
     - {op: claim, name: $t, key: "{key}", keep: 0, want: {status: claimed}}
     - {op: fault, disconnect: true}
     - {op: await, lease: l, want: lost}
@@ -125,7 +125,7 @@
     - {op: fault, kind: hold, path: /complete, times: 1}
     - {op: once, name: $t, ttl: 3600, keep: 0, lease: l, background: true}
     - {op: fault_over}
-    - {op: forget, name: $t}
+    - {op: forget, name: $t, now: true}
     - {op: fault, disconnect: true}
     - {op: await, lease: l, want: unknown}
 
@@ -134,7 +134,7 @@
     - {op: fault, kind: hold, path: /complete, times: 1}
     - {op: once, name: $t, ttl: 3600, keep: 0, lease: l, background: true}
     - {op: fault_over}
-    - {op: forget, name: $t}
+    - {op: forget, name: $t, now: true}
     - {op: resume}
     - {op: await, lease: l, want: lost}
 
@@ -143,7 +143,7 @@
     - {op: fault, kind: hold, path: /complete, times: 1}
     - {op: once, name: $t, ttl: 3600, lease: l, background: true}
     - {op: fault_over}
-    - {op: forget, name: $t}
+    - {op: forget, name: $t, now: true}
     - {op: fault, disconnect: true}
     - {op: await, lease: l, want: lost}
 
@@ -152,7 +152,7 @@
     - {op: fault, kind: hold, path: /fail, times: 1}
     - {op: once, name: $t, ttl: 3600, keep: 0, max_attempts: 1, fail: broken, lease: l, background: true}
     - {op: fault_over}
-    - {op: forget, name: $t}
+    - {op: forget, name: $t, now: true}
     - {op: claim, name: $t, key: "{key}", keep: 0, want: {status: claimed}}
     - {op: fault, disconnect: true}
     - {op: await, lease: l, want: {failed: true}}
@@ -165,7 +165,7 @@
     - {op: fault, kind: hold, path: /renew, times: 1}
     - {op: once, name: $t, ttl: 3600, progress: half, hang: true, result: a, lease: l, background: true}
     - {op: fault_over}
-    - {op: forget, name: $t}
+    - {op: forget, name: $t, now: true}
     - {op: resume}
     - {op: await, lease: l, want: lost}
 

@@ -9,7 +9,7 @@
     - {op: responded, method: POST, status: 202}
     - {op: fault, kind: "{each}", method: POST, times: 3, disconnect: true}
     - {op: fault_over}
-    - {op: break, name: $a}
+    - {op: break, name: $a, now: true}
     - {op: await, lease: l}
 
 - name: campaign survives a restart
@@ -19,7 +19,7 @@
     - {op: responded, method: POST, status: 202}
     - {op: fault, kind: page_404, method: POST, times: 3, disconnect: true}
     - {op: fault_over}
-    - {op: break, name: $e}
+    - {op: break, name: $e, now: true}
     - {op: await, lease: l}
 
 - name: wait for a task survives a restart
@@ -55,8 +55,8 @@
     - {op: responded, method: POST, path: $e, status: 202}
     - {op: fault, kind: page_502, disconnect: true}
     - {op: fault_over, after: 22}
-    - {op: break, name: $a}
-    - {op: break, name: $e}
+    - {op: break, name: $a, now: true}
+    - {op: break, name: $e, now: true}
     - {op: await, lease: waiter}
     - {op: await, lease: candidate}
 
@@ -85,7 +85,7 @@
     - {op: responded, method: POST, path: $t, status: 200}
     - {op: fault, kind: interrupt_polls, method: POST, disconnect: true}
     - {op: fault_over, after: 10}
-    - {op: break, name: $a}
+    - {op: break, name: $a, now: true}
     - {op: complete, name: $t, key: "{key}"}
     - {op: await, lease: waiter}
     - {op: await, lease: task, want: {ran: null}}
@@ -100,7 +100,7 @@
     - {op: fault, kind: slow, method: POST}
     - {op: acquire, lock: $a, ttl: 30, wait: 600, lease: l, background: true}
     - {op: fault_over, after: 10}
-    - {op: break, name: $a}
+    - {op: break, name: $a, now: true}
     - {op: await, lease: l}
 
 - name: silent connection to the only address
@@ -111,7 +111,7 @@
     - {op: responded, method: POST, status: 202}
     - {op: fault, kind: silent, method: POST, times: 2}
     - {op: fault_over}
-    - {op: break, name: $a}
+    - {op: break, name: $a, now: true}
     - {op: await, lease: l}
 
 - name: later call is a release
@@ -170,7 +170,7 @@
     - {op: rotate}
     - {op: responded, method: POST, status: 401}
     - {op: store_secret}
-    - {op: break, name: $a}
+    - {op: break, name: $a, now: true}
     - {op: await, lease: l}
 
 - name: revocation ends a wait after one TTL
