@@ -22,6 +22,7 @@ func TestRestoreRejectsEveryFlippedBit(t *testing.T) {
 		"permits":      "limit a 9; acquire k a take=4 ttl=60; acquire l a take=2 ttl=60; acquire m a take=9 ttl=60 wait=60",
 		"receipt":      "limit a 9 per=60; acquire k a take=2 ttl=1",
 		"broken lease": "acquire k a ttl=60 lock-delay=60; break a token=1 reason=stuck",
+		"stopping":     "session open s ttl=60; acquire k a session=s; end-sessions; renew k; acquire l b ttl=60; break b stop token=2 reason=stuck",
 		"subtree":      "acquire k a/ tree=1 ttl=60; acquire l a/b ttl=60 wait=60",
 		"task":         "task claim k a ttl=60; task claim l a ttl=60 wait=60",
 		"marker":       "txn a a.acquire=k marker=m marker.ttl=60",

@@ -51,6 +51,9 @@ func BenchmarkWorstCase(b *testing.B) {
 		{"break wide sets with numbered permits", "break m00 token=9999999", func(b *testing.B, t *Table) {
 			fill(b, t, 999, Granted, func(int) *command.Acquire { return &command.Acquire{Set: wideSet(MaxNumbered)} })
 		}},
+		{"stop wide sets with numbered permits", "break m00 stop token=9999999", func(b *testing.B, t *Table) {
+			fill(b, t, 999, Granted, func(int) *command.Acquire { return &command.Acquire{Set: wideSet(MaxNumbered)} })
+		}},
 		{"resume wide sets", "limit m00 1000000", func(b *testing.B, t *Table) {
 			apply(b, t, "limit m00 pause")
 			fill(b, t, sets, Waiting, func(int) *command.Acquire { return &command.Acquire{Set: wideSet(1), Wait: -1} })

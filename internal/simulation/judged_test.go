@@ -6,7 +6,7 @@ import (
 )
 
 // checkedGuarantees are the guarantees of docs/concepts/guarantees.md that the simulation checks.
-var checkedGuarantees = strings.Fields("S1 S2 S3 S4 S5 S6 S7 S8 S9 S10 S11 S12 S13 S14 S15 L1 L2 L3 L4")
+var checkedGuarantees = strings.Fields("S1 S2 S3 S4 S5 S6 S7 S8 S9 S10 S11 S12 S13 S14 S15 S16 L1 L2 L3 L4")
 
 // The minimum number of cases that each check judges in a virtual hour of TestSimulation. Each is
 // about a quarter of the usual number. The checks that are missing have fewer than 30 cases in an hour.
@@ -26,6 +26,7 @@ var minJudgedPerHour = map[string]int{
 	"S13: reads": 2000, "S13: reads of a held lock": 300, "S13: histories": 40,
 	"S14: states":                800,
 	"S15: acknowledged requests": 3500, "S15: rejected requests": 200, "S15: reported outcomes": 6000,
+	"S16: ends of stopping leases": 25, "S16: renewals of stopping leases": 10, "S16: stopping leases in real time": 25,
 	"L1: waits":      30,
 	"L2: recoveries": 15,
 	"L3: expiries":   700,
