@@ -2,6 +2,7 @@ package locktable
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -74,15 +75,19 @@ func newCoverage(version uint32) coverage {
 	return c
 }
 
-// addFields requires the fields that a version added to m or to the messages inside it.
-func (c coverage) addFields(m protoreflect.MessageDescriptor, version uint32) {
+// addFields requires the fields that a version added to m or to the messages inside it. outer has the
+// messages that contain m, because a message can contain itself.
+func (c coverage) addFields(m protoreflect.MessageDescriptor, version uint32, outer ...protoreflect.MessageDescriptor) {
+	if slices.Contains(outer, m) {
+		return
+	}
 	for i := range m.Fields().Len() {
 		f := m.Fields().Get(i)
 		if proto.GetExtension(f.Options(), command.E_AddedIn) == version {
 			c[string(f.FullName())] = true
 		}
 		if f.Message() != nil {
-			c.addFields(f.Message(), version)
+			c.addFields(f.Message(), version, append(outer, m)...)
 		}
 	}
 }
@@ -154,4 +159,19 @@ func TestNextLogCoversEverything(t *testing.T) {
 		t.Logf("seed %d lacks %q", seed, missing)
 	}
 	t.Errorf("no log of up to %d entries is complete", mostReleased)
+}
+
+// From version 12, a golden snapshot has every snapshot field that its version has added.
+func TestReleasedSnapshotsHaveTheFieldsOfTheirVersion(t *testing.T) {
+	const firstChecked = 12
+	for _, v := range golden.Versions(t)[firstChecked-1:] {
+		unseen := coverage{}
+		unseen.addFields((&command.Record{}).ProtoReflect().Descriptor(), v)
+		for _, record := range records(golden.Read(t, v, releasedSnapshot)) {
+			unseen.noteFields(record.ProtoReflect())
+		}
+		for _, field := range unseen.missing() {
+			t.Errorf("the snapshot of version %d has no %s", v, field)
+		}
+	}
 }

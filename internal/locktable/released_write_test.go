@@ -76,7 +76,11 @@ func completeLog(seed int64) (entries []*command.Entry, missing []string) {
 	}
 	b.add(1, append(accessCommands(), quotaCommands()...)...)
 
+	b.addScript(level12Cases())
+	b.add(0, command.FromCalendar(&command.Calendar{At: 1, Force: true}), command.FromConfigure(&command.Configure{Settings: smallSettings()}))
+
 	b.addRandomEntries(seed)
+	b.addScript(level12Cap)
 	if missing := b.unseen.missing(); len(missing) > 0 {
 		return nil, missing
 	}
@@ -95,12 +99,13 @@ func (b *logBuilder) addCasesOfVersions() {
 		b.add(0, c) // one per entry, because only the state shows their effects
 	}
 	b.add(0, level10TaskCommands(b.table.usedTextBytes())...)
+	b.addScript(rareOutcomes)
 }
 
 // addRandomEntries extends the log until it covers everything, or has mostReleased entries.
 func (b *logBuilder) addRandomEntries(seed int64) {
 	g := &generator{c: rand.New(rand.NewSource(seed)), m: b.model, tasks: 30, limits: true, schedules: true}
-	for n := len(b.entries); n < leastReleased || len(b.unseen) > 0 && n < mostReleased; n++ {
+	for n := len(b.entries); n < leastWritten || len(b.unseen) > 0 && n < mostReleased; n++ {
 		g.trees = n/500%3 == 2
 		cmds := g.entry()
 		if n%16 == 0 {
@@ -140,6 +145,13 @@ func ties() []logEntry {
 		{1 + 3*grace, nil},
 	}
 }
+
+// rareOutcomes has the outcomes and events that random commands need longest to produce. It leaves no
+// claims behind.
+const rareOutcomes = `configure max-sessions=1; session open x1 ttl=1; session open x2 ttl=1; session end x1
+acquire x3 rare ttl=1; acquire x4 rare session=x3; release x3
+task claim x5 rare ttl=1; task renew x5 rare progress=half; task finish x5 rare
+configure max-text=1; acquire x6 rare ttl=1`
 
 // level5Script has cases of level 5 that random commands rarely produce. It leaves no claims
 // behind. Each line is an entry.

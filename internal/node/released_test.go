@@ -75,6 +75,9 @@ func describe(t *testing.T, n *Node) string {
 				fmt.Fprintf(&b, "  waiter %q mode %d\n", w.Owner, w.Mode)
 			}
 		}
+		if l, _ := tb.Lock("stopping", 1); len(l.Holders) > 0 { // from version 12
+			fmt.Fprintf(&b, "stopping lease: %+v\n", l.Holders[0].Stopping.Cause)
+		}
 		for _, key := range []string{"holder", "waiter", "reader", "sessionkey", "permit"} {
 			k, _ := locktable.ParseKey(Key(key))
 			i, ok := tb.Key(k)
@@ -114,6 +117,8 @@ func writeReleased(t *testing.T) {
 	propose(locktable.Released, command.FromRelease(&command.Release{Name: "gone", Key: Key("spent")}))
 	propose(locktable.Opened, command.FromOpenSession(&command.OpenSession{Id: Key("session"), Ttl: int64(longLived), Owner: "a session"}))
 	acquire(locktable.Waiting, "db", "waiter", func(a *command.Acquire) { a.Wait = -1 })
+	acquire(locktable.Granted, "stopping", "stopping", plain)
+	propose(locktable.Released, command.FromBreak(&command.Break{Name: "stopping", UpToToken: 9, Owner: "ops", Reason: "it hangs", Stop: true}))
 	if err := n.Replicator.Snapshot(); err != nil {
 		t.Fatal(err)
 	}

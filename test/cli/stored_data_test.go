@@ -188,4 +188,15 @@ func (r *server) useGoldenLocks(contents string) {
 	if _, problem := r.rest(http.MethodPost, "/v1/locks/gone", `{"key":"`+testKey("spent")+`"}`); problem["code"] != "key_spent" {
 		r.t.Errorf("a spent lock key gets %v", problem)
 	}
+	if strings.Contains(contents, "stopping lease") { // from version 12
+		r.useGoldenStoppingLease()
+	}
+}
+
+// useGoldenStoppingLease checks that the stopping lease keeps its lock until its holder releases it.
+func (r *server) useGoldenStoppingLease() {
+	r.t.Helper()
+	r.client("acquire", "stopping", "--wait", "0").check(exitcode.Held, "")
+	r.client("release", "stopping", testKey("stopping")).check(exitcode.NotHeld, "it hangs")
+	r.client("acquire", "stopping", "--wait", "0").check(exitcode.OK, "")
 }

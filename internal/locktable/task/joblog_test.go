@@ -101,6 +101,8 @@ func (l *jobLog) next() (locktable.Outcome, []locktable.Event) {
 	switch isRunning := info.Status == task.Running; {
 	case isRunning && info.Reserved && l.intN(3) == 0:
 		return l.apply(command.FromRenewTask(&command.RenewTask{Name: "job", Key: l.claimant, Start: true}))
+	case isRunning && l.has(command.VersionStopping) && l.uses("force-releases") && l.intN(2) == 0:
+		return l.apply(l.forceRelease(info.Token))
 	case isRunning && l.intN(2) == 0:
 		return l.apply(l.end())
 	case l.uses("verdicts") && l.intN(2) == 0:
@@ -111,6 +113,9 @@ func (l *jobLog) next() (locktable.Outcome, []locktable.Event) {
 		return l.apply(l.control(oneOf(l, command.TaskControl_CONTROL_PAUSE, command.TaskControl_CONTROL_RESUME)))
 	case l.uses("clock resets") && l.intN(8) == 0:
 		step := l.minutes(-150, -30, 150)
+		if l.has(command.VersionClockCorrection) && l.uses("steps of over a day") {
+			step *= 12
+		}
 		return l.apply(command.FromCalendar(&command.Calendar{At: l.wall() + int64(step), Force: true}))
 	}
 	return l.apply(l.claim(info.Revision))
@@ -197,6 +202,15 @@ func (l *jobLog) end() *command.Command {
 		report.Failed = l.intN(3) == 0 || l.uses("more failures")
 	}
 	return command.FromFinishTask(report)
+}
+
+// forceRelease takes the claim from the running attempt, whose fencing token is given.
+func (l *jobLog) forceRelease(token uint64) *command.Command {
+	return oneOf(l,
+		command.FromForgetTask(&command.ForgetTask{Name: "job", Token: token, Stop: true}),
+		command.FromEndSessions(&command.EndSessions{}),
+		command.FromEndSessions(&command.EndSessions{Now: true}),
+	)
 }
 
 // verdict settles the run of a recent attempt, or one that a period names.
