@@ -74,7 +74,11 @@ export function confirmAction(action, done) {
   }
 
   const signal = showDialog(dialog, () => isSending);
-  addEventListener("signedout", removeForm, { signal });
+  const onSignedOut = () => {
+    removeForm();
+    if (message.textContent === "") dialog.close(); // it has sent nothing, so it has no outcome
+  };
+  addEventListener("signedout", onSignedOut, { signal });
 }
 
 /** @param {unknown} error */
@@ -99,9 +103,9 @@ function describeFailure(error) {
 }
 
 /**
- * Shows a dialog until it is closed, the user leaves the view or is signed out. It then returns the
- * focus to the button that opened it, which the browser cannot do if a refresh has replaced the
- * button, and fires "dismiss" at the dialog.
+ * Shows a dialog until it is closed or the user leaves the view. It then returns the focus to the
+ * button that opened it, which the browser cannot do if a refresh has replaced the button, and
+ * fires "dismiss" at the dialog.
  * @param {HTMLDialogElement} dialog
  * @param {() => boolean} mustStay
  * @returns {AbortSignal} aborted when the dialog is gone
@@ -118,7 +122,6 @@ function showDialog(dialog, mustStay) {
     if (mustStay()) event.preventDefault();
   };
   addEventListener("hashchange", close, { signal: gone.signal });
-  addEventListener("signedout", close, { signal: gone.signal });
   addEventListener("beforeunload", prevent, { signal: gone.signal });
   dialog.addEventListener("cancel", prevent);
 

@@ -60,10 +60,7 @@ function describeAge() {
 }
 
 function markNoQuorum() {
-  markStale(
-    "no quorum",
-    "This node has no quorum. Check the Cluster page, or open the console of another node.",
-  );
+  markStale("no quorum", "This node has no quorum. Try the console of another node.");
 }
 
 /**

@@ -6,7 +6,7 @@ import { h, replace, visible } from "./dom.js";
 let rights = null;
 /** Counts the calls of loadIdentity, so that a slow response cannot replace a newer one. */
 let latestCall = 0;
-/** Whether the server has named the caller, who may have a client certificate instead of a secret. */
+/** Whether the server has named the caller, who may have a client certificate and no secret. */
 let isNamed = false;
 
 /** Forgets the caller, and reports whether the server had named one. */

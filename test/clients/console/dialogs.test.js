@@ -80,7 +80,7 @@ async function openForceRelease(t, options) {
 	const server = await serve(t);
 	const { key } = await server.acquire("db", { owner: "writer", ttl: 600 });
 	const page = await open(t, server.url + "/#/lock/db", { clock: Date.now(), ...options });
-	await page.getByText("Held", { exact: true }).waitFor();
+	await idle(page);
 	await page.getByRole("button", { name: "Force-release…" }).click();
 	return { server, key, page, dialog: page.getByRole("dialog") };
 }
@@ -110,19 +110,23 @@ test("a request that has been sent cannot be cancelled, and its outcome is shown
 	assert.equal(await focusAfterDialog(page), "main");
 });
 
-for (const [failure, fail] of Object.entries({
-	"a lost connection": (route) => route.abort(),
-	"a proxy's error": (route) => route.fulfill({ status: 504, body: "Gateway Timeout" }),
-	"30 seconds of silence": (_route, page) => page.clock.runFor(30_000),
-})) {
-	test(`after ${failure}, a dialog says that the outcome is unknown`, async (t) => {
-		const { page, dialog } = await openForceRelease(t, { expectedErrors: /ERR_FAILED|504/ });
-		await fail(await confirmAndIntercept(page), page);
+test("without a response from the server, a dialog says that the outcome is unknown", async (t) => {
+	const { page, dialog } = await openForceRelease(t, { expectedErrors: /ERR_FAILED|504/ });
+	for (const [failure, fail] of Object.entries({
+		"a lost connection": (route) => route.abort(),
+		"a proxy's error": (route) => route.fulfill({ status: 504, body: "Gateway Timeout" }),
+		"30 seconds of silence": () => page.clock.runFor(30_000),
+	})) {
+		await fail(await confirmAndIntercept(page));
 		await idle(page);
-		assert.match(await dialog.getByRole("status").innerText(), /^The outcome is unknown/);
-		assert.deepEqual(await dialog.getByRole("button", { disabled: false }).allInnerTexts(), ["Close"]);
-	});
-}
+		assert.match(await dialog.getByRole("status").innerText(), /^The outcome is unknown/, failure);
+		assert.deepEqual(await dialog.getByRole("button", { disabled: false }).allInnerTexts(), ["Close"], failure);
+
+		await page.keyboard.press("Escape");
+		await page.locator("dialog").waitFor({ state: "detached" });
+		await page.getByRole("button", { name: "Force-release…" }).click();
+	}
+});
 
 test("the force-release dialog mentions the other locks of a multi-lock, and the lock delay", async (t) => {
 	const server = await serve(t);
@@ -137,7 +141,7 @@ test("the force-release dialog mentions the other locks of a multi-lock, and the
 	}
 
 	const text = await dialogText("a");
-	assert.match(text, /mover also loses the 2 other locks that it acquired in the same request\./);
+	assert.match(text, /mover also loses 2 other locks that it acquired in the same request\./);
 	assert.match(text, /Afterwards, a lock delay blocks all new holders for 1m30s\./);
 	assert.doesNotMatch(await dialogText("plain"), /other lock|delay/);
 });

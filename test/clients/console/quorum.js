@@ -71,9 +71,11 @@ async function assertNoQuorum(page, data, name) {
 	assert.match(warning, /^This node has no quorum\..* The data on this page is \d\S*s old\.$/, name);
 	assert.doesNotMatch(warning, /Nothing was changed/, name);
 
-	const shown = await page.locator("main").innerText();
+	// The caption of the findings has their age, which grows like the age in the banner.
+	const content = async () => (await page.locator("main").innerText()).replace(/^Checked .*/m, "");
+	const shown = await content();
 	assert.ok(shown.includes(data), `${name} has lost its data: ${shown}`);
 	await page.clock.runFor(1999); // just short of the next refresh
-	assert.equal(await page.locator("main").innerText(), shown, `the clocks of ${name} keep running`);
+	assert.equal(await content(), shown, `the clocks of ${name} keep running`);
 	assert.notEqual(await banner.innerText(), warning, `the data of ${name} does not age`);
 }

@@ -56,7 +56,7 @@ test("a write that was rejected is not repeated under the next credential", asyn
 	await idle(page);
 	const textAfterRejection = await page.locator("body").textContent();
 
-	// On this page, Escape closes the outcome, and the sign-in dialog follows.
+	// The sign-in dialog opens when the user has closed the outcome.
 	await page.keyboard.press("Escape");
 	const { secret } = await server.request("POST", "/v1/tokens/web", { rights: ["read:web/*"] });
 	await signIn(page, secret);
@@ -74,4 +74,20 @@ test("signing out closes a dialog that the user has not confirmed", async (t) =>
 	await page.getByRole("button", { name: "Force-release…" }).click();
 	await nextRefresh(page);
 	assert.deepEqual(await page.locator("dialog[open] h2").allInnerTexts(), ["Sign in"]);
+});
+
+test("signing out does not hide the outcome of an action", async (t) => {
+	const server = await serve(t, "--api-key", apiKey);
+	await server.acquire("db", { ttl: 600 });
+	const { secret } = await server.request("POST", "/v1/tokens/on-call", { rights: ["read:*", "break:*"] });
+	const page = await open(t, server.url + "/#/lock/db", { clock: Date.now(), expectedErrors: /401/ });
+	await signIn(page, secret);
+	await page.getByRole("button", { name: "Force-release…" }).click();
+	await page.getByLabel("Reason").press("Enter");
+	await idle(page);
+
+	await server.request("DELETE", "/v1/tokens/on-call");
+	await nextRefresh(page);
+	assert.equal(await status(page), "signed out");
+	assert.match(await page.getByRole("dialog").innerText(), /1 lease is stopping/);
 });

@@ -87,15 +87,21 @@ test("a stopping lease is marked on its lock's page, in the history and in both 
 	await page.getByRole("table", { name: "Elections" }).getByRole("cell", { name: "host-1 stopping" }).waitFor();
 });
 
-test("a task whose claim is stopping says so, and offers no action", async (t) => {
+test("a task whose claim is stopping says so, and so does a rejected action", async (t) => {
 	const server = await serve(t);
 	const { token } = await server.request("POST", "/v1/tasks/report", { owner: "cron-1", ttl: 600, every: 365 * 86400 });
 	assert.equal((await server.request("DELETE", "/v1/tasks/report?token=" + token)).http, 202);
 
-	const page = await open(t, server.url + "/#/task/report", { clock: Date.now() });
+	const page = await open(t, server.url + "/#/task/report", { clock: Date.now(), expectedErrors: /409/ });
 	await idle(page);
 	assert.match(await mainText(page), /Status\s+stopping\s+Stopping\s+The running attempt was told to stop/);
-	assert.equal(await page.locator("main button").count(), 0);
+
+	await page.getByRole("button", { name: "Pause…" }).click();
+	await page.getByLabel("Reason").press("Enter");
+	await idle(page);
+	assert.match(await page.getByRole("dialog").getByRole("status").innerText(), /stop/);
+	await page.keyboard.press("Escape");
+
 	await page.getByRole("link", { name: "Tasks" }).click();
 	await page.getByRole("row", { name: /^report stopping/ }).waitFor();
 });
