@@ -197,9 +197,6 @@ func TestOperatorsActAtOnceBelowVersion12(t *testing.T) {
 
 // The leader learns of the force-release after 10 seconds, when its lease has 20 more to run.
 func TestElectPassesOnAStoppingLease(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it waits for a renewal")
-	}
 	t.Parallel()
 	s := startServer(t, doubledutch(t, "--volatile"))
 	leader, err := s.elect(30 * time.Second)

@@ -20,7 +20,7 @@ func wantAccepted(srv *servertest.Server, fields, path string, headers ...string
 	response := srv.Want(202, "*", "DELETE", path, "", headers...).JSON(srv.T)
 	wantFields(srv.T, response, fields)
 	if left, _ := response["expires_in"].(float64); left < 19 || left > 20 {
-		srv.T.Errorf("got expires_in %v, want about 20", left)
+		srv.T.Fatalf("got expires_in %v, want about 20", left)
 	}
 }
 
