@@ -6,7 +6,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// This file reports queues that stand still through no fault of the lock's holders.
+// This file reports queues that stall through no fault of the lock's holders.
 
 // heldUpQueue reports a lock that has room, but whose first waiter needs another lock and keeps
 // later waiters out. They may belong to a team that cannot even read that other lock.

@@ -2,8 +2,8 @@ package locktable
 
 import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 
-// A queue is held up if its first waiter fits the lock, but needs another lock too. Nobody may
-// overtake that waiter, so the queue stands still although the lock has room.
+// A queue is held up if its first waiter fits the lock, but needs another lock too. No request may
+// overtake that waiter, so the queue stalls although the lock has room.
 //
 // For example, a worker requests "customer-7" together with one permit of the semaphore "vendor".
 // While "customer-7" is held, every later request for "vendor" waits, even if all its permits are
@@ -26,8 +26,8 @@ func (t *Table) heldUpBy(lock *grant.Lock) *grant.Claim {
 }
 
 // NeedlessWait returns what the first waiter of a held-up queue waits for, provided that a later
-// waiter could do without that other lock. Otherwise the queue delays nobody, and it returns false.
-// It takes time linear in the length of the queue.
+// waiter could do without that other lock. Otherwise the order delays no waiter, and it returns
+// false. It takes time linear in the length of the queue.
 func (t *Table) NeedlessWait(name string) (Wait, bool) {
 	head := t.heldUpBy(t.grants.Lock(name))
 	if head == nil {
