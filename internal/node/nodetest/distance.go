@@ -116,7 +116,7 @@ func (r raftTransport) OpenStream(to raft.ServerAddress) raftutil.Stream {
 	go func() {
 		var broken error // like a connection, the stream delivers nothing after a failure
 		for m := range s.requests {
-			time.Sleep(time.Until(m.arrives))
+			<-m.arrived
 			if broken == nil {
 				broken = r.deliverAppend("", to, m.req, &m.resp)
 			}
@@ -137,14 +137,15 @@ type stream struct {
 // streamed is a request in a stream.
 type streamed struct {
 	req      *raft.AppendEntriesRequest
-	arrives  time.Time
+	arrived  chan struct{} // closed when the follower can read req
 	returned chan struct{} // closed when the leader can read resp and err
 	resp     raft.AppendEntriesResponse
 	err      error
 }
 
 func (s *stream) Send(req *raft.AppendEntriesRequest) error {
-	m := &streamed{req: req, arrives: time.Now().Add(s.net.oneWay()), returned: make(chan struct{})}
+	m := &streamed{req: req, arrived: make(chan struct{}), returned: make(chan struct{})}
+	time.AfterFunc(s.net.oneWay(), func() { close(m.arrived) })
 	select {
 	case s.responses <- m:
 	default:
