@@ -95,7 +95,7 @@ func TestBrokenForwards(t *testing.T) {
 	all, _ := runSeeds(t, runs{seeds: 10, length: time.Minute}, runs{seeds: 1, length: 8 * time.Second}, forwardOptionsOf)
 
 	if !testing.Short() {
-		checkMinimums(t, all, distantHours(all), minPerDistantHour)
+		checkOverlaps(t, all)
 	}
 	required := []string{"broken forwards", "releases of a shared value"}
 	if !testing.Short() && *seedFlag == 0 {

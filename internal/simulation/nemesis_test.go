@@ -291,7 +291,7 @@ func (w *world) pause(m *machine) {
 
 // pausedLeader pauses the leader of a healthy cluster, leaving its connections open. Requests to
 // other nodes must wait only for an election, not for the leader. The bound allows for one split
-// vote.
+// vote, and for the distance.
 func (w *world) pausedLeader() {
 	w.net.awaitDelayed() // a delayed message would pass for a sign of life from the leader
 	m := w.leader()
@@ -308,7 +308,7 @@ func (w *world) pausedLeader() {
 	l.freeze()
 	defer l.unfreeze()
 	w.judged("L2", "paused leaders")
-	bound := w.opts.timing.Election*9/2 + 200*time.Millisecond + w.waitForClockOf(m)
+	bound := w.opts.timing.Election*9/2 + 200*time.Millisecond + w.waitForClockOf(m) + w.opts.layout.failoverDelay()
 	for begin := time.Now(); time.Since(begin) < 8*time.Second; time.Sleep(w.between(time.Millisecond, 100*time.Millisecond)) {
 		o, asked := w.other(m), time.Now()
 		if n := w.serving(o); n == nil || !w.canWrite(n) || time.Since(asked) > bound {
