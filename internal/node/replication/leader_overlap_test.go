@@ -16,6 +16,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
+	"github.com/doubledutch-lock/doubledutch/internal/node/fsm"
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 	"github.com/doubledutch-lock/doubledutch/internal/node/replication"
 )
@@ -261,6 +262,37 @@ func TestOneClockStepCausesOneReadingAtADistance(t *testing.T) {
 		}
 		if readings != 1 {
 			t.Errorf("got %d readings of the wall clock, want 1", readings)
+		}
+	})
+}
+
+// A follower that has lost a response would otherwise report the outcome of the reading.
+func TestOverlappingEntryLabelsCommandsBehindAReading(t *testing.T) {
+	withDistantLeader(t, func(t *testing.T, l distantLeader) {
+		const interval = quorumRoundTrip / 4 // some entry is always in flight, so there is no tick
+		const parts = int((replication.WallClockInterval + 3*quorumRoundTrip) / interval)
+		watch := l.net.Followers()[0].FSM.StartWatch(fsm.Batch{Sender: 7, Sequence: 1})
+		before := l.Raft().LastIndex()
+		l.wallAhead.Store(int64(time.Hour))
+
+		for position := range uint64(parts) {
+			part := &command.Forward{Sender: 7, Sequence: 1, Position: position, Commands: []*command.Command{uselessRelease()}}
+			go l.Replicator.HandleForward(t.Context(), l.Engine.Term(), part)
+			time.Sleep(interval)
+		}
+		time.Sleep(4 * quorumRoundTrip) // until the follower has applied all of them
+
+		sharesReading := func(entry *command.Entry) bool {
+			cmds := entry.GetCommands()
+			return len(cmds) > 1 && cmds[0].GetCalendar() != nil
+		}
+		if !slices.ContainsFunc(l.entriesAfter(before), sharesReading) {
+			t.Fatal("no command is in the same entry as the reading")
+		}
+		for position := range parts {
+			if outcome, applied := watch.Outcome(position); outcome.Code != locktable.NotHeld {
+				t.Errorf("position %d has code %d; applied: %v", position, outcome.Code, applied)
+			}
 		}
 	})
 }
