@@ -162,6 +162,24 @@ func TestStarvedLANKeepsOneEntryInFlight(t *testing.T) {
 	})
 }
 
+// A starved leader is the most likely to be replaced. Its successor has sent no heartbeat before, and
+// must know the other follower from quieter times.
+func TestStarvedLANKeepsOneEntryInFlightAfterFailover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		time.Sleep(5 * time.Second) // until the nodes have compared their checksums
+		_, failed := c.Leader()
+		c.SetDistance(13 * time.Millisecond)
+		c.Isolate(failed.Addr(), true)
+		_, successor := c.Leader()
+		time.Sleep(2 * time.Second)
+
+		if inFlight, _ := writeSteadily(t, successor, 100*time.Millisecond); inFlight != 1 {
+			t.Errorf("up to %d entries were in flight, want 1", inFlight)
+		}
+	})
+}
+
 func TestNothingOverlapsOnFullDisk(t *testing.T) {
 	withDistantLeader(t, func(t *testing.T, l distantLeader) {
 		for name := range l.net.Nodes { // all of them, or the leader would step down
