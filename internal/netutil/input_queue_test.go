@@ -190,7 +190,7 @@ func TestQueuedReadsWaitByTheirSize(t *testing.T) {
 				limiter.Input.Start(&steadyProbe{}, noBacklog)
 				conn := &limitedConn{Conn: floodedConn{}, limiter: limiter}
 				if test.isQueued {
-					QueueReads(tls.Server(&firstReadConn{Conn: conn}, nil))
+					QueueReads(tls.Server(&firstReadConn{Conn: conn}, nil), true)
 				}
 
 				start := time.Now()

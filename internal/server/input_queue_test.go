@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -67,6 +68,31 @@ func TestWhichRequestsWaitInTheInputQueue(t *testing.T) {
 			})
 		})
 	}
+}
+
+// One unusual request moves a connection to net/http for good, and a client may then reserve that
+// connection for its renewals.
+func TestRenewalsSkipTheInputQueueAfterLeavingTheFastPath(t *testing.T) {
+	const body = `{"key":"0123456789abcdef0123456789abcdef"}`
+	synctest.Test(t, func(t *testing.T) {
+		srv, _, _ := servertest.StartTLS(t)
+		srv.UseTLS(false)
+		srv.Want(200, "*", "POST", "/v1/locks/held", body+strings.Repeat(" ", 5000))
+		srv.Want(200, "*", "POST", "/v1/locks/held/renew", body)
+		synctest.Wait()
+
+		stallInput(srv.Server, time.Second)
+		start := time.Now()
+		srv.Want(200, "*", "POST", "/v1/locks/held/renew", body)
+		if took := time.Since(start); took != 0 {
+			t.Errorf("the renewal took %v while the queue stalled for 1s", took)
+		}
+
+		srv.Want(200, "*", "POST", "/v1/locks/free", "")
+		if took := time.Since(start); took != time.Second {
+			t.Errorf("the next acquire ended after %v, although the queue stalled for 1s", took)
+		}
+	})
 }
 
 func TestShutdownServesTheWaitingInput(t *testing.T) {
