@@ -342,6 +342,35 @@ func TestThrottlingDelaysTheRetryOfAnAcquire(t *testing.T) {
 	}
 }
 
+func TestThrottlingLeavesTimeForAnotherNode(t *testing.T) {
+	for name, option := range map[string]Option{
+		"a short retry timeout": WithRetryTimeout(900 * time.Millisecond),
+		"a long try timeout":    WithTryTimeout(time.Minute),
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, b *fixture) {
+				b.net.set(func(host string, _ *http.Request) fault { return fault{blackHole: host == "a"} })
+				c := b.client(option)
+				preferBusyLeader := func() {
+					c.window.NoteBusy()
+					c.balancer.leader.Store(c.balancer.endpoints[0])
+				}
+
+				preferBusyLeader()
+				lease, err := c.TryLock(t.Context(), "x")
+				if err != nil {
+					t.Fatal(err)
+				}
+
+				preferBusyLeader()
+				if err := lease.Unlock(t.Context()); err != nil {
+					t.Error(err)
+				}
+			})
+		})
+	}
+}
+
 func TestThrottlingDoesNotDelayTheRetryOfARenewal(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *fixture) {
 		lease := b.lock(b.congestedClient(), "x", TTL(time.Second))
