@@ -26,13 +26,32 @@ func (c *call) preferredForRenewal() *endpoint {
 	if isFirstAttempt := c.failures.latest == nil && len(c.open) == 0; isFirstAttempt {
 		return last
 	}
-	if _, rejected := errors.AsType[*Problem](c.failures.latest[last]); rejected || !c.hadTimeout {
+	if !c.hadTimeout || isResponse(c.failures.latest[last]) {
 		return nil
 	}
 	if !last.conns.HasIdleReserved(time.Duration(c.began)) {
 		return nil
 	}
 	return last
+}
+
+// isResponse reports whether an attempt has failed with a response, from DoubleDutch or a proxy.
+func isResponse(failure error) bool {
+	_, rejected := errors.AsType[*Problem](failure)
+	noResponse, ok := errors.AsType[*noResponseError](failure)
+	return rejected || (ok && noResponse.foreign)
+}
+
+// withoutReserved returns r for a retry, which for a release must not take a reserved connection.
+// Those may all be dead, and if they are not, other leases need them.
+func (r *request) withoutReserved() *request {
+	if !r.endsRenewals {
+		return r
+	}
+
+	retry := *r
+	retry.endsRenewals = false
+	return &retry
 }
 
 // leaderFor returns the leader if the first attempt of req should go there, and nil otherwise.

@@ -108,6 +108,30 @@ func TestWhichFailuresCloseTheReservedConnection(t *testing.T) {
 	}
 }
 
+// If a load balancer has dropped the reserved connections, each would cost the release an attempt.
+// In an overload, its attempts would take them all from the other leases.
+func TestOnlyTheFirstAttemptOfAReleaseTakesAReservedConnection(t *testing.T) {
+	c, err := New([]string{"http://a"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = c.Close() }()
+
+	req := releaseRequest("x", NewKey()).asRelease(c)
+	req.endsRenewals = true
+	release := c.newCall(req, nil)
+	nextStep := time.NewTimer(time.Hour)
+	defer nextStep.Stop()
+
+	for _, want := range []bool{true, false} {
+		to := release.scheduleNext(nextStep)
+		if got := release.request.outgoing("").EndsRenewals; got != want {
+			t.Errorf("the attempt may take a reserved connection: %v, want %v", got, want)
+		}
+		release.failures.set(to, errTimeout)
+	}
+}
+
 func TestRenewalReturnsToAnIdleReservedConnection(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("this system has no connection pool")
@@ -121,6 +145,7 @@ func TestRenewalReturnsToAnIdleReservedConnection(t *testing.T) {
 		"after a timeout":         {errTimeout, true, true, true},
 		"not to a silent node":    {errTimeout, true, false, false},
 		"not after its rejection": {&Problem{Code: "unavailable"}, true, true, false},
+		"not after a web page":    {foreignSuccess("proxy", http.StatusOK, nil), true, true, false},
 		"not after other errors":  {errRefused, false, true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
