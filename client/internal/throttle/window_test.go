@@ -193,18 +193,23 @@ func TestFirstResponseFromAfarAddsSparePlaces(t *testing.T) {
 	})
 }
 
-func TestNewestGoesFirstOnceTheOldestIsLate(t *testing.T) {
+func TestNewestGoesFirstOnceTheQueueIsTooLong(t *testing.T) {
 	for name, test := range map[string]struct {
-		waited time.Duration
-		want   []bool
+		waited    time.Duration
+		oneGaveUp bool
+		want      []bool
 	}{
-		"in time": {time.Second, []bool{true, false, false}},
-		"late":    {time.Second + ms, []bool{false, false, true}},
+		"in time":   {time.Second, true, []bool{true, false, false}},
+		"only slow": {time.Second + ms, false, []bool{true, false, false}},
+		"too long":  {time.Second + ms, true, []bool{false, false, true}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w fixture) {
 				w.fill()
 				w.NoteBusy()
+				if test.oneGaveUp {
+					<-w.enqueue(ms)
+				}
 				results := []<-chan error{w.enqueue(2 * time.Second), w.enqueue(time.Minute), w.enqueue(time.Minute)}
 				time.Sleep(test.waited)
 				w.Vacate()
