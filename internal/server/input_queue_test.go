@@ -7,8 +7,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/netutil"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
+	"github.com/doubledutch-lock/doubledutch/test/support/memnet"
 )
 
 func TestOnlyRenewalsAndProbesSkipTheInputQueue(t *testing.T) {
@@ -93,6 +96,55 @@ func TestRenewalsSkipTheInputQueueAfterLeavingTheFastPath(t *testing.T) {
 			t.Errorf("the next acquire ended after %v, although the queue stalled for 1s", took)
 		}
 	})
+}
+
+func TestBusyServerSkipsAbandonedAcquires(t *testing.T) {
+	if !netutil.SeesHangups {
+		t.Skip("this platform cannot detect that a client has closed its connection")
+	}
+	key := servertest.Key(1)
+	acquire := "POST /v1/locks/free HTTP/1.1\r\nHost: localhost\r\n\r\n"
+	release := "DELETE /v1/locks/held HTTP/1.1\r\nHost: localhost\r\nLock-Key: " + key + "\r\n\r\n"
+
+	for name, test := range map[string]struct {
+		request            string
+		isBusy, halfCloses bool
+		grants, held       int
+	}{
+		"an abandoned acquire":         {acquire, true, false, 1, 1},
+		"an acquire with a half-close": {acquire, true, true, 2, 2},
+		"an abandoned release":         {release, true, false, 1, 0},
+		"at a server that is not busy": {acquire, false, false, 2, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				srv := servertest.Start(t)
+				srv.Hold("held", 1, "")
+				if test.isBusy {
+					probe := make(stuckProbe)
+					defer close(probe)
+					srv.Server.UseCPUProbe(probe)
+					srv.Get("/healthz") // starts the probe
+				}
+				stallInput(srv.Server, time.Second)
+
+				conn := srv.Dial()
+				servertest.Send(t, conn, test.request)
+				synctest.Wait()
+				if test.halfCloses {
+					_ = conn.(*memnet.Conn).CloseWrite()
+				} else {
+					_ = conn.Close()
+				}
+				time.Sleep(2 * time.Second)
+
+				srv.Await("the expected grants", func(table *locktable.Table) bool {
+					stats := table.Stats()
+					return int(stats.LastToken) == test.grants && stats.Held == test.held
+				})
+			})
+		})
+	}
 }
 
 func TestShutdownServesTheWaitingInput(t *testing.T) {
