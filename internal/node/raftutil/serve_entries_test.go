@@ -3,6 +3,7 @@ package raftutil_test
 import (
 	"net"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,9 +23,9 @@ func requestAfter(term, index, count uint64) *raft.AppendEntriesRequest {
 }
 
 // streamTo returns the leader's end of an entry connection whose requests go to handle.
-func streamTo(t *testing.T, handle func(raft.RPC)) raftutil.Stream {
+func streamTo(t *testing.T, handle func(raft.RPC), isNear func([]byte) bool) raftutil.Stream {
 	leader, follower := net.Pipe()
-	go raftutil.ServeConnection(follower, handle)
+	go raftutil.ServeConnection(follower, handle, isNear)
 	t.Cleanup(func() { _ = leader.Close() })
 	return raftutil.NewStream(leader)
 }
@@ -80,7 +81,7 @@ func TestFollowerMergesOnlyRequestsThatContinueEachOther(t *testing.T) {
 					got = append(got, handled{req.Term, req.PrevLogEntry, uint64(len(req.Entries)), req.LeaderCommitIndex})
 					time.Sleep(writeLatency)
 					acknowledge(rpc)
-				})
+				}, raftutil.NeverNear)
 
 				mustSend(t, stream, requestAfter(1, 4, 1)) // the others arrive during its sync
 				synctest.Wait()
@@ -105,7 +106,7 @@ func TestSlowFollowerOwesOneSyncForAllWaitingRequests(t *testing.T) {
 		const requests = 32
 		s := openScripted(t)
 		s.disk.Latency = writeLatency
-		stream := streamTo(t, s.Guard().Pass)
+		stream := streamTo(t, s.Guard().Pass, raftutil.NeverNear)
 
 		start := time.Now()
 		for i := range uint64(requests) {
@@ -123,6 +124,47 @@ func TestSlowFollowerOwesOneSyncForAllWaitingRequests(t *testing.T) {
 		}
 		if last, err := s.store.Log().LastIndex(); last != 1+requests || err != nil {
 			t.Errorf("the log ends at %d (%v), want %d", last, err, 1+requests)
+		}
+	})
+}
+
+// Reading ahead costs CPU time. Three requests are sent at once in each phase, on the same connection.
+func TestFollowerReadsAheadOnlyWhileLeaderMayBeDistant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var isNear atomic.Bool
+		var syncs int
+		var stored uint64
+		stream := streamTo(t, func(rpc raft.RPC) {
+			req := rpc.Command.(*raft.AppendEntriesRequest)
+			if req.PrevLogEntry != stored {
+				t.Errorf("got the entries after %d, want those after %d", req.PrevLogEntry, stored)
+			}
+			stored += uint64(len(req.Entries))
+			syncs++
+			time.Sleep(writeLatency)
+			acknowledge(rpc)
+		}, func([]byte) bool { return isNear.Load() })
+
+		for i, phase := range []struct {
+			isNear    bool
+			wantSyncs int
+		}{{false, 2}, {true, 3}, {false, 2}} {
+			isNear.Store(phase.isNear)
+			syncs = 0
+			go func() {
+				for j := range 3 {
+					if err := stream.Send(requestAfter(1, uint64(3*i+j), 1)); err != nil {
+						t.Error(err)
+					}
+					time.Sleep(time.Millisecond)
+				}
+			}()
+			for range 3 {
+				mustReceive(t, stream)
+			}
+			if syncs != phase.wantSyncs {
+				t.Errorf("phase %d took %d syncs, want %d", i, syncs, phase.wantSyncs)
+			}
 		}
 	})
 }
