@@ -18,8 +18,9 @@ func (*tokenEndSessionsCmd) Help() string {
 to stop, as "break" does. Each lock passes on when its holder has released it, or its lease has
 expired. The command does not wait for that, but exits with 3 if it can take over ten minutes.
 
-A revoked client cannot release its locks, so stop it yourself, and then pass --now. Below cluster
-version 12, only shared sessions end, at once, and --now fails.
+A client that was waiting may queue again by itself, unless its access token is revoked. A revoked
+client cannot release its locks, so stop it yourself, and then pass --now. Below cluster version 12,
+only shared sessions end, at once, and --now fails.
 
 Examples:
 
