@@ -132,6 +132,20 @@ func TestHowLongAnAcquireWaits(t *testing.T) {
 	}
 }
 
+func TestAcquiresAreHeldBackWhileOthersGiveUp(t *testing.T) {
+	inBubble(t, func(t *testing.T, w fixture) {
+		w.fill()
+		w.NoteBusy()
+		start := time.Now()
+		w.enqueue(1500 * ms)
+		w.enqueue(3 * time.Second) // gives up although the cluster is not busy any more
+
+		if err := w.Enter(t.Context(), time.Minute); err != nil || time.Since(start) != 5*time.Second {
+			t.Errorf("got %v after %v, want a place two seconds after the last failure", err, time.Since(start))
+		}
+	})
+}
+
 func TestCancelledAcquireTakesNoPlace(t *testing.T) {
 	inBubble(t, func(t *testing.T, w fixture) {
 		w.fill()
@@ -139,6 +153,10 @@ func TestCancelledAcquireTakesNoPlace(t *testing.T) {
 		defer cancel()
 		if err := w.Enter(ctx, time.Minute); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v, want the context's error", err)
+		}
+
+		if w.isGivingUpLocked() {
+			t.Error("a cancellation at a healthy cluster counts as an overload")
 		}
 
 		w.Vacate()
