@@ -3,6 +3,7 @@ package raftutil_test
 import (
 	"net"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -151,17 +152,19 @@ func TestFollowerReadsAheadOnlyWhileLeaderMayBeDistant(t *testing.T) {
 		}{{false, 2}, {true, 3}, {false, 2}} {
 			isNear.Store(phase.isNear)
 			syncs = 0
-			go func() {
+			var sender sync.WaitGroup
+			sender.Go(func() {
 				for j := range 3 {
 					if err := stream.Send(requestAfter(1, uint64(3*i+j), 1)); err != nil {
 						t.Error(err)
 					}
 					time.Sleep(time.Millisecond)
 				}
-			}()
+			})
 			for range 3 {
 				mustReceive(t, stream)
 			}
+			sender.Wait()
 			if syncs != phase.wantSyncs {
 				t.Errorf("phase %d took %d syncs, want %d", i, syncs, phase.wantSyncs)
 			}
