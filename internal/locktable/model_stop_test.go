@@ -27,7 +27,7 @@ func mMark(by, reason string) *Stop {
 	return mark
 }
 
-// stopLeases marks those of the leases that have no mark, and returns the latest deadline of all.
+// stopLeases marks the leases that have no mark, and returns the latest deadline of all.
 func (m *model) stopLeases(leases []*mClaim, mark *Stop) (latest Time) {
 	for _, lease := range leases {
 		_, deadline := m.ttlAndDeadline(lease)

@@ -94,7 +94,7 @@ func (s *shares) check(list []*logEntry) error {
 
 	for indexed, own := range recomputed {
 		if s.byName[own.accessToken] != indexed || *indexed != *own || own.newest.newerInShare != nil {
-			return fmt.Errorf("the past leases of access token %q are not those of its share", own.accessToken)
+			return fmt.Errorf("the past leases of access token %q do not match its share", own.accessToken)
 		}
 	}
 	for by := range numMeasures {
