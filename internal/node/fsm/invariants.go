@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
@@ -25,9 +26,10 @@ type invariantSampler struct {
 	unchecked int // the entries since the last check
 }
 
-// newInvariantSampler returns nil, unless this is a race build.
-func newInvariantSampler() *invariantSampler {
-	if !isRaceBuild {
+// newInvariantSampler returns nil, unless this is a race build. The invariants know only the real
+// cluster versions, so they do not apply to a test's imaginary schema.
+func newInvariantSampler(schema *command.Schema) *invariantSampler {
+	if !isRaceBuild || schema != command.Current {
 		return nil
 	}
 	return &invariantSampler{check: (*locktable.Table).CheckInvariants}
