@@ -226,7 +226,9 @@ func TestNewestGoesFirstOnceTheQueueIsTooLong(t *testing.T) {
 				w.fill()
 				w.NoteBusy()
 				if test.oneGaveUp {
-					<-w.enqueue(ms)
+					if err := <-w.enqueue(ms); err == nil {
+						t.Fatal("an acquire entered the full window")
+					}
 				}
 				results := []<-chan error{w.enqueue(2 * time.Second), w.enqueue(time.Minute), w.enqueue(time.Minute)}
 				time.Sleep(test.waited)
