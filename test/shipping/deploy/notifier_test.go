@@ -72,6 +72,17 @@ func TestNotifierWhoseWatcherFails(t *testing.T) {
 }
 
 // A retry that succeeds must report findings as usual.
+func TestNotifierReportsAFailureWhoseStatusBashHasLost(t *testing.T) {
+	t.Parallel()
+	prereq.Tool(t, "curl")
+	prereq.Tool(t, "jq")
+	s := newSite(t)
+	// No function can return -1, so this one sets the script's variable.
+	lossy := s.write("wait", `wait() { builtin wait "$@" || status=-1; }`)
+	s.background("env", "BASH_ENV="+lossy, filepath.Join(root, "deploy/monitoring/notify.sh"), "--wrong")
+	s.expect("new: Monitoring has stopped", "unknown flag")
+}
+
 func TestNotifierRecoversWithoutARestart(t *testing.T) {
 	t.Parallel()
 	prereq.Tool(t, "curl")
