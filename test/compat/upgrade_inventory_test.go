@@ -97,7 +97,7 @@ var timeDependent = strings.Fields(`since started ended last_success remembered_
 var transient = strings.Fields("attention expected_wait")
 
 // These fields are derived from the state, but a node that has been rolled back does not report them.
-var recentlyAdded = strings.Fields("next_run")
+var recentlyAdded = strings.Fields("held_up")
 
 // includes reports whether the JSON value got has all that want has. A release may add fields.
 func includes(got, want any) bool {
