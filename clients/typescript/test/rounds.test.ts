@@ -13,7 +13,7 @@ describe("the rounds of renewals", () => {
 		const all = Array.from({ length: 2 * ROUND_SIZE + 1 }, (_, number) => number);
 		const started: number[] = [];
 
-		for (const number of all) platform.paceRenewal?.(() => started.push(number));
+		for (const number of all) platform.paceRenewal?.({ start: () => started.push(number), isLate: () => false });
 
 		assert.equal(started.length, ROUND_SIZE);
 		await nextTurn();
@@ -22,11 +22,24 @@ describe("the rounds of renewals", () => {
 		assert.deepEqual(started, all);
 	});
 
+	it("start a renewal last if its lease is about to expire", async () => {
+		const platform = nodePlatform(() => ({}));
+		const started: number[] = [];
+		await nextTurn(); // the previous test's round ends
+
+		for (let number = 0; number < ROUND_SIZE + 3; number++) {
+			platform.paceRenewal?.({ start: () => started.push(number), isLate: () => number === ROUND_SIZE });
+		}
+
+		await nextTurn();
+		assert.deepEqual(started.slice(ROUND_SIZE), [ROUND_SIZE + 1, ROUND_SIZE + 2, ROUND_SIZE]);
+	});
+
 	it("hold a renewal back until its turn, and send none for a lease that was released meanwhile", async () => {
 		const world = new World();
 		const requests: string[] = [];
 		const waiting: (() => void)[] = [];
-		const dd = new SimClient({ ...world.platform(grantingAll(requests)), paceRenewal: (start) => void waiting.push(start) });
+		const dd = new SimClient({ ...world.platform(grantingAll(requests)), paceRenewal: (renewal) => void waiting.push(() => renewal.start()) });
 		const renewals = () => requests.filter((request) => request.endsWith("/renew"));
 		await world.run(dd.lock("kept"));
 		const released = await world.run(dd.lock("released"));

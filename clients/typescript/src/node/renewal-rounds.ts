@@ -5,29 +5,43 @@
 // would lose every lease. In rounds, a late renewal waits without a connection or a timeout, and
 // the process keeps as many leases as it has CPU time for.
 //
+// Renewals start in order, except that one whose lease is about to expire goes last. Otherwise a
+// long queue would spend all its time on renewals that come too late, and every lease would become
+// as late.
+//
 // A round never waits for a response, so a slow or hung server delays no renewal.
+import type { PacedRenewal } from "../platform.js";
 import { nextTurn } from "./event-loop.js";
 
 /** How many renewals start in one turn. */
 export const ROUND_SIZE = 32;
 
 /** The renewals that did not fit into the current round, oldest first. */
-const waiting: (() => void)[] = [];
+const waiting: PacedRenewal[] = [];
+const late: PacedRenewal[] = [];
 let startedInRound = 0;
 
-/** Calls `start` at once if the current round has room, and otherwise in a later one. */
-export function inRound(start: () => void): void {
-	if (startedInRound === ROUND_SIZE) {
-		waiting.push(start);
-		return;
-	}
+/** Starts a renewal at once if the current round has room, and otherwise in a later one. */
+export function inRound(renewal: PacedRenewal): void {
+	if (startedInRound < ROUND_SIZE) admit(renewal);
+	else waiting.push(renewal);
+}
 
+function admit(renewal: PacedRenewal): void {
 	if (startedInRound === 0) void nextTurn().then(beginRound);
 	startedInRound++;
-	start();
+	renewal.start();
 }
 
 function beginRound(): void {
 	startedInRound = 0;
-	for (const start of waiting.splice(0, ROUND_SIZE)) inRound(start);
+	while (startedInRound < ROUND_SIZE) {
+		const renewal = waiting.shift();
+		if (!renewal) break;
+
+		if (renewal.isLate()) late.push(renewal);
+		else admit(renewal);
+	}
+
+	for (const renewal of late.splice(0, ROUND_SIZE - startedInRound)) admit(renewal);
 }
