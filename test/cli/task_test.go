@@ -199,6 +199,29 @@ func TestElectionSurvivesARestart(t *testing.T) {
 	}
 }
 
+// The process that acts as the leader learns of a force-release only when elect exits. A release
+// would let the next leader start beside it.
+func TestElectLeavesAForceReleasedLeaseToExpire(t *testing.T) {
+	t.Parallel()
+	url, requests := fakeServer(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost && r.URL.Path == "/v1/locks/scheduler" {
+			w.Header().Set("Content-Type", jsonType)
+			_, _ = io.WriteString(w, `{"name":"scheduler","key":"`+r.Header.Get(requestKeyHeader)+`","token":7,"ttl":0.03,"expires_in":30}`)
+			return
+		}
+		w.Header().Set("Content-Type", problemType)
+		w.WriteHeader(http.StatusConflict)
+		_, _ = io.WriteString(w, `{"code":"broken","detail":"An operator has force-released the lease."}`)
+	})
+
+	doubledutch(t, "elect", "scheduler", "--server", url).check(exitcode.NotHeld, "force-released")
+	for len(requests) > 0 {
+		if request := <-requests; request.method == http.MethodDelete {
+			t.Errorf("elect released its lease: %+v", request)
+		}
+	}
+}
+
 // campaign is a running "elect" for the election "e".
 type campaign struct {
 	cmd    *exec.Cmd

@@ -14,8 +14,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
-// A cliHolder is a "run" or "elect" that holds a lease of a supervised scenario. The work of "run"
-// ignores a loss, and lasts until the step "release" closes its input.
+// A cliHolder is a "run" that holds a lease of a supervised scenario. Its work ignores a loss, and
+// lasts until the step "release" closes its input.
 type cliHolder struct {
 	cmd    *exec.Cmd
 	input  io.Closer
@@ -24,7 +24,7 @@ type cliHolder struct {
 
 // handleSupervised carries out a request that concerns a cliHolder. It returns nil for any other.
 func (d *cliDriver) handleSupervised(r request) reply {
-	if r["op"] == "acquire" || r["op"] == "campaign" {
+	if r["op"] == "acquire" {
 		if c := cliHandle[cliClient](d, r["client"]); c.supervised {
 			return d.startHolder(c, r)
 		}
@@ -47,13 +47,8 @@ func (d *cliDriver) handleSupervised(r request) reply {
 // startHolder returns when the command has printed a line, which it does once it holds the lock.
 func (d *cliDriver) startHolder(c cliClient, r request) reply {
 	flags := append(slices.Clone(c.flags[1:]), "--ttl="+flagValue(r["ttl"])) // run has no --json
-	var args []string
-	if r["op"] == "campaign" {
-		args = slices.Concat([]string{"elect", r["name"].(string)}, flags)
-	} else {
-		work := []string{"--on-lost=warn", "--", "sh", "-c", "echo started; exec cat"}
-		args = slices.Concat([]string{"run", r["lock"].(string)}, flags, work)
-	}
+	work := []string{"--on-lost=warn", "--", "sh", "-c", "echo started; exec cat"}
+	args := slices.Concat([]string{"run", r["lock"].(string)}, flags, work)
 
 	holder := &cliHolder{cmd: exec.CommandContext(d.ctx, serverBinary, args...)}
 	holder.cmd.Env = append(os.Environ(), d.env...)
@@ -96,7 +91,7 @@ func (h *cliHolder) awaitLoss() reply {
 	return reply{}
 }
 
-// release ends the work, and waits for the command to exit. "elect" exits only after a loss.
+// release ends the work, and waits for the command to exit.
 func (h *cliHolder) release() reply {
 	_ = h.input.Close()
 	_ = h.cmd.Wait() // with --on-lost=warn, the exit code does not show a loss

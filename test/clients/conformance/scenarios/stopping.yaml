@@ -15,7 +15,6 @@
     - {op: state, name: $a, want: {held: false}}
 
 - name: leadership passes on with its resignation
-  supervised: true
   idle: true
   timed: true
   steps:
