@@ -2,6 +2,7 @@ package locktable
 
 import (
 	"errors"
+	"math"
 	"testing"
 	"time"
 
@@ -17,6 +18,7 @@ const (
 	backupMillis  = 31_536_000_000
 	leadOfBackup  = backupTicks + 1<<39 // in epoch 3, before its middle
 	millisPerHour = 3_600_000
+	ticksPerHour  = 360_000_000
 )
 
 // readClock gives the table a reading, as a leader does with its first entry.
@@ -44,11 +46,17 @@ func TestRestoreStartsAnEpochOnlyIfTheClockIsNotEnough(t *testing.T) {
 		"a higher epoch":           {12, backupTime, 0, anHourLater, 4, 4<<40 + anHourIntoEpoch},
 		"a much higher epoch":      {12, backupTime, 0, anHourLater, 100, 100<<40 + anHourIntoEpoch},
 		"a backup beyond the lead": {12, backupTime, leadOfBackup + 1, anHourLater, 0, 4<<40 + anHourIntoEpoch},
-		"a backup of version 11":   {11, backupTime, 0, anHourLater, 0, 4<<40 + anHourIntoEpoch},
 		"a backup without a clock": {12, time.Time{}, 0, anHourLater, 0, 2<<40 + anHourIntoEpoch},
 		"the time of the backup":   {12, backupTime, 0, backupTime, 0, 4<<40 + backupMillis},
 		"a machine in 1970":        {12, backupTime, 0, time.Unix(60, 0), 0, 4 << 40},
 		"two clocks before 2026":   {12, time.Unix(60, 0), 0, time.Unix(120, 0), 0, 2 << 40},
+
+		"a backup of version 11":         {11, backupTime, 0, anHourLater, 0, leadOfBackup + ticksPerHour},
+		"version 11 without a clock":     {11, time.Time{}, 0, anHourLater, 0, leadOfBackup + ticksPerHour},
+		"version 11 in epoch 3":          {11, backupTime, 3 << 40, anHourLater, 0, 4<<40 + anHourIntoEpoch},
+		"version 11 and a higher epoch":  {11, backupTime, 0, anHourLater, 100, 100<<40 + anHourIntoEpoch},
+		"version 11 on a slow machine":   {11, backupTime, 0, backupTime, 0, 4<<40 + backupMillis},
+		"version 11 and centuries ahead": {11, backupTime, 0, backupTime.AddDate(500, 0, 0), 0, math.MaxInt64/10_000 + 1<<39},
 	} {
 		t.Run(name, func(t *testing.T) {
 			table := New(testSettings())
@@ -100,6 +108,22 @@ func startFromCopy(t *testing.T, table *Table, after time.Duration) *Table {
 	}
 	readClock(copied, backupTime.Add(after))
 	return copied
+}
+
+// A restart adds its downtime in ticks, so a second restore must count the time in ticks too.
+func TestSecondRestoreOfVersion11OutranksTheFirst(t *testing.T) {
+	backup := New(testSettings())
+	backup.raiseLevel(11)
+	readClock(backup, backupTime)
+
+	first := startFromBackup(t, backup, time.Hour, 0)
+	first.raiseLevel(12)
+	first = startFromCopy(t, first, time.Hour+time.Minute) // after a minute of downtime
+	second := startFromBackup(t, backup, 2*time.Hour, 0)
+
+	if last, next := grantOnce(t, first, 1), grantOnce(t, second, 1); next <= last {
+		t.Errorf("the fencing token %d follows %d", next, last)
+	}
 }
 
 // Each row has a cluster that is lost, and its successor. The rows in which the fencing tokens fall are
