@@ -20,7 +20,7 @@ func TestRestoreListsTheTasksThatMayHaveRun(t *testing.T) {
 	lost.client("task", "trigger", "payout").check(exitcode.OK, "")
 	file, _ := lost.backUp()
 
-	doubledutch(t, "restore", file, "--data-dir", filepath.Join(t.TempDir(), "text")).check(exitcode.OK, "settle it.\n  \"payout\"\n")
+	doubledutch(t, "restore", file, "--data-dir", filepath.Join(t.TempDir(), "text")).check(exitcode.OK, "settle it.\n  \"payout\"\n\nThis machine's clock, which shows 20")
 	dir := filepath.Join(t.TempDir(), "json")
 	var report struct {
 		MayHaveRun []string `json:"may_have_run"`

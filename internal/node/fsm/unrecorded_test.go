@@ -1,7 +1,10 @@
 package fsm_test
 
 import (
+	"log/slog"
+	"os"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,10 +17,11 @@ import (
 )
 
 // backupWithOpenRun returns a backup in which today's run of a daily at-most-once job awaits its retry.
-// Today is the first day of a synctest bubble.
+// Today is the first day of 2027.
 func backupWithOpenRun(t *testing.T, schedule *command.TaskSchedule) (backup []byte, today time.Time) {
 	synctest.Test(t, func(t *testing.T) {
-		today = time.Now()
+		today = time.Date(2027, time.January, 1, 0, 0, 0, 0, time.UTC)
+		time.Sleep(time.Until(today))
 		lost := Open(t, "")
 		MustPropose(t, lost, command.FromClaimTask(&command.ClaimTask{
 			Name: "payout", Key: Key("a"), Ttl: int64(time.Minute), Keep: -1, AtMostOnce: true,
@@ -42,10 +46,16 @@ func TestRestoreEndsTheLatestRunByTheMachinesClock(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			backup, today := backupWithOpenRun(t, test.schedule)
 			dir := t.TempDir()
+			var log strings.Builder
 
-			result, err := mustReadBackup(t, backup).Bootstrap(node.BootstrapOptions{Dir: dir, Now: today.Add(test.after)})
+			result, err := mustReadBackup(t, backup).Bootstrap(node.BootstrapOptions{
+				Dir: dir, Now: today.Add(test.after), Logger: slog.New(slog.NewTextHandler(&log, nil)),
+			})
 			if err != nil || !slices.Equal(result.MayHaveRun, []string{"payout"}) {
 				t.Fatalf("the restore lists %q, and has the error %v", result.MayHaveRun, err)
+			}
+			if warns := strings.Contains(log.String(), "clock is behind the backup's"); warns != (test.after < 0) {
+				t.Errorf("the restore logged %q", log.String())
 			}
 
 			restored, err := node.ReadDir(dir, nil, "")
@@ -60,5 +70,19 @@ func TestRestoreEndsTheLatestRunByTheMachinesClock(t *testing.T) {
 				t.Errorf("the fencing token %d lacks the restore's lead", report.Token)
 			}
 		})
+	}
+}
+
+func TestRestoreOfAProtectedJobNeedsAClockThatIsSet(t *testing.T) {
+	backup, _ := backupWithOpenRun(t, &command.TaskSchedule{Every: int64(24 * time.Hour)})
+	dir := t.TempDir()
+
+	_, err := mustReadBackup(t, backup).Bootstrap(node.BootstrapOptions{Dir: dir, Now: time.Unix(60, 0)})
+
+	if err == nil || !strings.Contains(err.Error(), "clock shows 1970-01-01T00:01:00Z") {
+		t.Errorf("got the error %v", err)
+	}
+	if files, _ := os.ReadDir(dir); len(files) > 0 {
+		t.Errorf("the restore created %v", files)
 	}
 }
