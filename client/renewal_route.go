@@ -43,7 +43,7 @@ func isResponse(failure error) bool {
 }
 
 // withoutReserved returns r for a retry, which for a release must not take a reserved connection.
-// Those may all be dead, and if they are not, other leases need them.
+// Those may all be dead.
 func (r *request) withoutReserved() *request {
 	if !r.endsRenewals {
 		return r

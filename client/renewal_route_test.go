@@ -108,8 +108,23 @@ func TestWhichFailuresCloseTheReservedConnection(t *testing.T) {
 	}
 }
 
+// In an overload, a release waits in the server's queue, and the connection is closed if it times out.
+func TestOnlyTheLastReleaseTakesAReservedConnection(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		c := b.client()
+		leases := []*Lease{b.lock(c, "x", TTL(30*time.Second)), b.lock(c, "y", TTL(30*time.Second))}
+		time.Sleep(11 * time.Second) // both are renewed
+
+		for i, want := range []bool{false, true} {
+			_ = leases[i].validity.release()
+			if got := leases[i].releaseRequest().outgoing("").EndsRenewals; got != want {
+				t.Errorf("release %d may take a reserved connection: %v, want %v", i+1, got, want)
+			}
+		}
+	})
+}
+
 // If a load balancer has dropped the reserved connections, each would cost the release an attempt.
-// In an overload, its attempts would take them all from the other leases.
 func TestOnlyTheFirstAttemptOfAReleaseTakesAReservedConnection(t *testing.T) {
 	c, err := New([]string{"http://a"})
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 // connections and HTTP/2 wait with all other input. A connection that has carried a renewal is
 // therefore reserved:
 //
-//   - It takes only renewals, and the release of a lease that has been renewed. A burst of acquires
-//     cannot occupy it.
+//   - It takes only renewals, so a burst of acquires cannot occupy it. Neither can a release, which
+//     waits in the server's queue, unless it ends the client's last renewals.
 //   - A renewal takes an idle reserved connection, or else any idle one. If none is reserved yet, it
 //     opens one, whatever the pool's limits.
 //   - Only the failure of a renewal casts doubt on it. Other requests time out in every overload.
