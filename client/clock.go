@@ -32,7 +32,7 @@ func newClock(suspended func() time.Duration) *clock {
 	return &clock{start: time.Now(), suspended: suspended, suspendedAtStart: suspended()}
 }
 
-// now adds the suspended time, because Go's monotonic clock stops while a Linux machine is
+// now adds the suspended time, because Go's monotonic clock stops while a Linux machine or a Mac is
 // suspended.
 func (c *clock) now() instant {
 	return instant(time.Since(c.start) + c.suspended() - c.suspendedAtStart)

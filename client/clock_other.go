@@ -1,9 +1,9 @@
-//go:build !linux
+//go:build !linux && !darwin
 
 package client
 
 import "time"
 
-// suspended is unknown on this system. On macOS and Windows, a lease may therefore appear valid for
-// too long after a suspend; only the fencing token protects against that.
+// suspended is unknown on this system. If its monotonic clock stops during a suspend, a lease appears
+// valid for too long afterwards; only the fencing token protects against that.
 func suspended() time.Duration { return 0 }

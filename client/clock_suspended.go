@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux || darwin
 
 package client
 
@@ -8,12 +8,11 @@ import (
 )
 
 // suspended is a cached readSuspended. A suspend advances the wall clock but not the monotonic
-// clock, so the two system calls can be skipped while these clocks have advanced equally. The cache
+// clock, so the system calls can be skipped while these clocks have advanced equally. The cache
 // is refreshed at least once a second regardless.
 func suspended() time.Duration {
 	now := time.Now()
-	// Round(0) strips the monotonic reading, so the first difference is that of the wall clock.
-	ahead := now.Round(0).Sub(started.Round(0)) - now.Sub(started)
+	ahead := wallClockGain(now)
 	last := lastReading.Load()
 	if last != nil && now.Sub(last.at) < time.Second && (ahead-last.ahead).Abs() < time.Millisecond {
 		return last.suspended
@@ -24,11 +23,16 @@ func suspended() time.Duration {
 	return fresh.suspended
 }
 
+// wallClockGain returns how far the wall clock has gained on the monotonic clock since process start.
+func wallClockGain(now time.Time) time.Duration {
+	// Round(0) strips the monotonic reading, so the first difference is the wall clock's.
+	return now.Round(0).Sub(started.Round(0)) - now.Sub(started)
+}
+
 // reading is a cached result of readSuspended.
 type reading struct {
-	at time.Time
-	// how far the wall clock has gained on the monotonic clock since process start
-	ahead     time.Duration
+	at        time.Time
+	ahead     time.Duration // the wallClockGain at that time
 	suspended time.Duration
 }
 

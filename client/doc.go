@@ -72,10 +72,10 @@
 // and no client can prevent that. Where this matters, send the fencing token, [Lease.Token], with
 // each write, and have the resource reject tokens lower than the highest that it has seen.
 //
-// The clock rates of client and server may differ by up to 1%. On Linux, time spent in system
-// suspend counts against the lease: [Lease.Err], [Lease.Remaining] and [Lease.Deadline] are correct
-// immediately after the resume, and the context of an expired lease is cancelled within a second.
-// On other systems the client does not detect a suspend.
+// The clock rates of client and server may differ by up to 1%. On Linux and macOS, time spent in
+// system suspend counts against the lease: [Lease.Err], [Lease.Remaining] and [Lease.Deadline] are
+// correct immediately after the resume, and the context of an expired lease is cancelled within a
+// second. On other systems the client does not detect a suspend.
 //
 // The TTL is how long other clients wait if this process dies. A lease with a TTL much below three
 // seconds does not survive a leader failover; the application then loses it, safely.

@@ -10,7 +10,7 @@ import (
 func now() instant { return readClock(unix.CLOCK_MONOTONIC) } // keeps running during sleep
 
 // uncountedSuspend returns the total time that the system has been suspended, which the lease's
-// clock does not count.
+// clock may not count. The Go client counts it only if it can read the boot time.
 func uncountedSuspend() time.Duration {
 	return time.Duration(now() - readClock(unix.CLOCK_UPTIME_RAW))
 }
