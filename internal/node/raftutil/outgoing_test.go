@@ -95,6 +95,49 @@ func TestRequestSizeIsLimitedOnlyBeyond64Entries(t *testing.T) {
 	})
 }
 
+// Each request is offered 512 entries of 2 KiB, or of 32 KiB, of which 128 are 4 MiB.
+func TestRequestsToDistantFollowerGrowWhileItRespondsQuickly(t *testing.T) {
+	const quick, slow = distance, distance + 300*time.Millisecond
+	for name, tt := range map[string]struct {
+		isNear, fails bool
+		entrySize     int
+		took          []time.Duration // each request
+		want          []int           // its entries
+	}{
+		"fast link":       {entrySize: 2 << 10, took: []time.Duration{quick, quick, quick, quick}, want: []int{64, 128, 256, 512}},
+		"large entries":   {entrySize: 32 << 10, took: []time.Duration{quick, quick, quick}, want: []int{64, 128, 128}},
+		"slow link":       {entrySize: 2 << 10, took: []time.Duration{slow, slow}, want: []int{64, 64}},
+		"link slows down": {entrySize: 2 << 10, took: []time.Duration{quick, slow, quick}, want: []int{64, 128, 64}},
+		"failure":         {fails: true, entrySize: 2 << 10, took: []time.Duration{quick, quick}, want: []int{64, 64}},
+		"near follower":   {isNear: true, entrySize: 2 << 10, took: []time.Duration{0, 0}, want: []int{64, 64}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := openScripted(t)
+				for !tt.isNear && s.DistanceTo("n2") == 0 {
+					s.RecordExchange("n2", distance)
+				}
+
+				var got []int
+				for _, took := range tt.took {
+					m := s.send("n2", "n2", slices.Repeat([]*raft.Log{{Data: make([]byte, tt.entrySize)}}, 512)...)
+					got = append(got, len(m.request.(*raft.AppendEntriesRequest).Entries))
+					time.Sleep(took)
+					if tt.fails {
+						m.response <- nil
+					} else {
+						m.response <- success()
+					}
+					synctest.Wait()
+				}
+				if !slices.Equal(got, tt.want) {
+					t.Errorf("the requests have %v entries, want %v", got, tt.want)
+				}
+			})
+		})
+	}
+}
+
 // Raft dispatches a configuration before it counts acknowledgements by it, in one step of its main loop.
 func TestConfigurationIsNotSentBeforeMainLoopHasFinishedItsStep(t *testing.T) {
 	withEachPath(t, func(t *testing.T, s *scripted) {
