@@ -40,10 +40,17 @@ type partitionable struct {
 
 	// afterAcquire, if not nil, is called before an acquire returns. Its error replaces the result.
 	afterAcquire func() error
+	// beforeResend, if not nil, makes the node propose each acquire twice, as after a failover. It is
+	// called in between.
+	beforeResend func()
 }
 
 func (b *partitionable) Acquire(ctx context.Context, a node.Queued, p node.Policy) (locktable.Outcome, error) {
 	out, err := b.Node.Acquire(ctx, a, p)
+	if b.beforeResend != nil {
+		b.beforeResend()
+		out, err = b.Node.Acquire(ctx, a, p)
+	}
 	for b.slow.Load() {
 		time.Sleep(time.Millisecond)
 	}

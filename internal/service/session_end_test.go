@@ -54,6 +54,27 @@ func TestAcquireThatFailsDuringADrainLeavesNoGrant(t *testing.T) {
 	}
 }
 
+// The client has never had the lock, so it releases nothing, and the session would renew the stopping
+// lease together with its other lock.
+func TestAcquireWhoseGrantIsForceReleasedBeforeItsResendLeavesNoLease(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *testServer) {
+		_, session := s.sessionWithLock()
+		s.node.beforeResend = func() {
+			stop := &command.Break{Name: "db", OnlyToken: s.lock("db").Holders[0].Token, Reason: "a test", Stop: true}
+			if _, err := s.node.Propose(t.Context(), command.FromBreak(stop)); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		if _, err := session.Acquire("db", 0); codeOf(err) != apierr.CodeBroken {
+			t.Errorf("got the error %v, want broken", err)
+		}
+		if s.lock("db").NumHolders != 0 {
+			t.Error("the lock is held")
+		}
+	})
+}
+
 // A client that was told that the lock is held would retry on the node that is shutting down.
 func TestAcquireAfterADrainFailsEvenIfTheLockIsHeld(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *testServer) {
