@@ -189,7 +189,13 @@ func TestOperatorsActAtOnceBelowVersion12(t *testing.T) {
 	}
 
 	_, token := s.client("task", "claim", "job", "--ttl", "1h").acquired()
-	s.client("task", "forget", "job", "--token", fmt.Sprint(token)).check(exitcode.OK, "forgot")
+	s.client("task", "forget", "job", "--token", fmt.Sprint(token)).check(exitcode.OK, "its claimant may still be working")
+
+	key, token := s.client("task", "claim", "job").acquired()
+	s.client("task", "complete", "job", key).check(exitcode.OK, "")
+	if r := s.client("task", "forget", "job", "--token", fmt.Sprint(token)).check(exitcode.OK, "forgot"); r.stderr != "" {
+		t.Errorf("task forget printed %q about a task that is done", r.stderr)
+	}
 
 	s.client("token", "end-sessions", "web").check(exitcode.OK, "ended 0 sessions")
 	s.client("token", "end-sessions", "web", "--now", "--json").check(exitcode.Failure, "not_yet_supported")
