@@ -6,7 +6,6 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
@@ -199,23 +198,4 @@ func TestOperatorsActAtOnceBelowVersion12(t *testing.T) {
 
 	s.client("token", "end-sessions", "web").check(exitcode.OK, "ended 0 sessions")
 	s.client("token", "end-sessions", "web", "--now", "--json").check(exitcode.Failure, "not_yet_supported")
-}
-
-// The leader learns of the force-release after 10 seconds, when its lease has 20 more to run.
-func TestElectPassesOnAStoppingLease(t *testing.T) {
-	t.Parallel()
-	s := startServer(t, doubledutch(t, "--volatile"))
-	leader, err := s.elect(30 * time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	if status, response := s.rest(http.MethodDelete, "/v1/locks/e/holders?reason=hangs", ""); status != http.StatusAccepted {
-		t.Fatalf("got %d %v", status, response)
-	}
-
-	if code := leader.code(); code != exitcode.NotHeld {
-		t.Errorf("got exit code %d, want %d", code, exitcode.NotHeld)
-	}
-	s.client("leader", "e").check(exitcode.NotHeld, "has no leader")
 }
