@@ -41,6 +41,7 @@ export function renewal(
 			retryTimeout,
 			authRetryTimeout: retryTimeout,
 			lane: "renewal",
+			needsLease: true,
 			accept: (response) => response.number("expires_in") > 0,
 			...(onFailure && { onFailure }),
 		},
