@@ -42,6 +42,34 @@ func TestNoRequestIsServedBeforeOpen(t *testing.T) {
 	}
 }
 
+func TestRefusedStartKeepsTheClusterVersion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disks := DirsInMemory()
+		levelWhileHeld := func() (level uint32) {
+			held := node.New(node.Config{Dir: "data", Simulation: disks, MaxLevel: command.PreviousVersion})
+			if err := held.Open(t.Context(), func(*locktable.AccessTokens) error { return nil }); err != nil {
+				t.Fatal(err)
+			}
+			read := held.Read(t.Context(), func(table *locktable.Table, _ locktable.Time) { level = table.Level() })
+			if err := errors.Join(read, held.Close()); err != nil {
+				t.Fatal(err)
+			}
+			return level
+		}
+		levelWhileHeld() // creates the data
+
+		refused := errors.New("no API key")
+		err := node.New(node.Config{Dir: "data", Simulation: disks}).Open(t.Context(), func(*locktable.AccessTokens) error { return refused })
+		if !errors.Is(err, refused) {
+			t.Fatalf("Open returned %v, want %v", err, refused)
+		}
+
+		if got := levelWhileHeld(); got != command.PreviousVersion {
+			t.Errorf("the data has cluster version %d, which the previous release cannot open", got)
+		}
+	})
+}
+
 // checkClosed checks that n rejects every kind of request.
 func checkClosed(t *testing.T, n *node.Node) {
 	t.Helper()
