@@ -5,7 +5,7 @@ and all other requests wait. If those requests shared the renewals' connection, 
 would close it. The rule:
 
 1. A connection that has carried a renewal is reserved for renewals, and for the release of a
-   renewed lease.
+   renewed lease if the client has nothing else to renew.
 2. A renewal takes an idle reserved connection, or else any idle one, or else opens one.
 3. A renewal starts at the node that served the last one, even if other requests have left that node.
 4. The failure of another request closes no reserved connection. A renewal's failure closes those
