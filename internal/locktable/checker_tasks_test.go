@@ -370,6 +370,9 @@ func (hc *historyChecker) endReason(x *chkTask, h *chkLease, e Event, cmds []*co
 	switch e.Kind {
 	case EventTaskDone, EventTaskFailed:
 		hc.finished++
+		if h.isStopping && e.Kind == EventTaskDone {
+			return violation("S16", "accepted the success of a stopping claim")
+		}
 		for _, c := range cmds {
 			f := c.GetFinishTask()
 			if f != nil && f.GetName() == name && f.GetKey() == key && f.GetFailed() == (e.Kind == EventTaskFailed) {
@@ -382,7 +385,11 @@ func (hc *historyChecker) endReason(x *chkTask, h *chkLease, e Event, cmds []*co
 		return violation("S12", "no command reported this result")
 	case EventTaskLost:
 		hc.lost++
-		if !isReleasedByHolder(cmds, e.Key, h) && !endsSessionsNow(cmds) {
+		isRefusedSuccess := h.isStopping && slices.ContainsFunc(cmds, func(c *command.Command) bool {
+			f := c.GetFinishTask()
+			return f.GetName() == name && f.GetKey() == key && !f.GetFailed()
+		})
+		if !isRefusedSuccess && !isReleasedByHolder(cmds, e.Key, h) && !endsSessionsNow(cmds) {
 			return hc.checkExpiry(hc.termOf(h))
 		}
 	case EventTaskTakenBack:

@@ -127,6 +127,25 @@ func TestDeletingARunningTaskWaitsForItsClaimant(t *testing.T) {
 	}
 }
 
+func TestSuccessOfAStoppingClaimIsRejected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t, servertest.WithAPIKey)
+		admin := bearer(servertest.CanaryAPIKey)
+		web := bearer(createToken(srv, "web", `"rights":["task:*"]`, admin))
+		report := `{"key":"` + key(1) + `"}`
+		srv.OK("POST", "/v1/tasks/job", `{"ttl":20,"key":"`+key(1)+`"}`, web...)
+		wantAccepted(srv, "ended=1", "/v1/tokens/web/sessions", admin...)
+
+		problem := srv.Problem(409, apierr.CodeNotClaimant, "POST", "/v1/tasks/job/complete", report, web...)
+		if detail := fmt.Sprint(problem["detail"]); !strings.Contains(detail, "its access token's sessions were ended") {
+			t.Errorf("the error %q does not name the cause", detail)
+		}
+
+		srv.Problem(409, apierr.CodeNotClaimant, "POST", "/v1/tasks/job/complete", report, web...)
+		wantFields(t, srv.OK("POST", "/v1/tasks/job", "", admin...), "status=claimed attempt=2")
+	})
+}
+
 func TestEndingSessionsStopsPlainLeasesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const path = "/v1/tokens/web/sessions"

@@ -28,7 +28,11 @@ func (w *world) deleteRunningJob() {
 		w.oracle.advance(2 * tick)
 		w.apply(command.FromPoll(&command.Poll{}))
 	} else {
-		w.apply(command.FromFinishTask(&command.FinishTask{Name: taskName, Key: claimant.key, Failed: how == fails}))
+		report := &command.FinishTask{Name: taskName, Key: claimant.key, Failed: how == fails}
+		isAccepted := w.apply(command.FromFinishTask(report)).Code == locktable.Finished
+		if isAccepted != report.GetFailed() {
+			w.oracle.violated("S16", "a stopping claim's success was accepted, or its failure was rejected")
+		}
 	}
 	w.deliver()
 	if _, hasRecord := w.table.Task(taskName); hasRecord {

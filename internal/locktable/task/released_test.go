@@ -32,8 +32,8 @@ func TestReleasedVersionsReplayJobsAsBefore(t *testing.T) {
 		{9, 10, "3b26d4a46cd94c1c", "f7485afd69d0a1c5"},
 		{10, 11, "fce30ab1028970ea", "cace51c3fe0087b6"},
 		{11, 11, "dd42e0f9b8d8c0f5", "43800d778fd06be7"},
-		{11, 12, "5f13dd37b2dfa54b", "f6c6629137ddb4cc"},
-		{12, 12, "68d66fb90a0efb3c", "8d9f0aed119b62eb"},
+		{11, 12, "b077849ae703b8b9", "8d2b129e4a14e301"},
+		{12, 12, "8dc9fb641f06e82f", "9465c3338bad467c"},
 	} {
 		t.Run(fmt.Sprintf("version %d to %d", row.from, row.to), func(t *testing.T) {
 			logs, want := manyLogs, row.afterMany

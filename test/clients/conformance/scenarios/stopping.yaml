@@ -100,8 +100,31 @@
     - {op: responded, method: POST, path: /renew, status: 409}
     - {op: pause, after: 1}
     - {op: task_state, name: $t, want: {status: running}}
-    - {op: await, lease: l, want: lost|ok}
+    - {op: await, lease: l, want: lost}
     - {op: claim, name: $t, key: "{key}", want: {status: claimed}}
+
+- name: claim stays after end-sessions until a return that is no success
+  env: ["DOUBLEDUTCH_API_KEY_FILE={secret_file}"]
+  idle: true
+  timed: true
+  steps:
+    - {op: once, name: $t, ttl: 3600, linger: 14, lease: l, background: true}
+    - {op: task_state, name: $t, want: {status: running, reserved: null}}
+    - {op: end_sessions}
+    - {op: responded, method: POST, path: /renew, status: 409}
+    - {op: await, lease: l, want: lost}
+    - {op: claim, name: $t, key: "{key}", wait: 10, want: {status: claimed, attempt: 2}}
+
+- name: completion that reveals the loss ends the claim
+  env: ["DOUBLEDUTCH_API_KEY_FILE={secret_file}"]
+  steps:
+    - {op: fault, kind: hold, path: /complete, times: 1}
+    - {op: once, name: $t, ttl: 3600, lease: l, background: true}
+    - {op: fault_over}
+    - {op: end_sessions}
+    - {op: resume}
+    - {op: await, lease: l, want: lost}
+    - {op: claim, name: $t, key: "{key}", wait: 10, want: {status: claimed, attempt: 2}}
 
 # The client either fails, or acquires again with a new lock key. Its first grant must not block other clients.
 - name: grant that is force-released before it arrives is released
