@@ -47,15 +47,19 @@ func TestRestoreStartsAnEpochOnlyIfTheClockIsNotEnough(t *testing.T) {
 		"a much higher epoch":      {12, backupTime, 0, anHourLater, 100, 100<<40 + anHourIntoEpoch},
 		"a backup beyond the lead": {12, backupTime, leadOfBackup + 1, anHourLater, 0, 4<<40 + anHourIntoEpoch},
 		"a backup without a clock": {12, time.Time{}, 0, anHourLater, 0, 2<<40 + anHourIntoEpoch},
-		"the time of the backup":   {12, backupTime, 0, backupTime, 0, 4<<40 + backupMillis},
-		"a machine in 1970":        {12, backupTime, 0, time.Unix(60, 0), 0, 4 << 40},
 		"two clocks before 2026":   {12, time.Unix(60, 0), 0, time.Unix(120, 0), 0, 2 << 40},
+
+		"the time of the backup":    {12, backupTime, 0, backupTime, 0, leadOfBackup},
+		"a machine an hour behind":  {12, backupTime, 0, backupTime.Add(-time.Hour), 0, leadOfBackup - ticksPerHour},
+		"a machine in 1970":         {12, backupTime, 0, time.Unix(60, 0), 0, leadOfBackup - 1<<37 - backupMillis},
+		"a slow machine and a lead": {12, backupTime, leadOfBackup - 1<<38 + 1, backupTime, 0, 4<<40 + backupMillis},
+		"a backup from 2036":        {12, backupTime.AddDate(9, 0, 0), 0, backupTime, 0, 30<<40 + backupMillis},
 
 		"a backup of version 11":         {11, backupTime, 0, anHourLater, 0, leadOfBackup + ticksPerHour},
 		"version 11 without a clock":     {11, time.Time{}, 0, anHourLater, 0, leadOfBackup + ticksPerHour},
 		"version 11 in epoch 3":          {11, backupTime, 3 << 40, anHourLater, 0, 4<<40 + anHourIntoEpoch},
 		"version 11 and a higher epoch":  {11, backupTime, 0, anHourLater, 100, 100<<40 + anHourIntoEpoch},
-		"version 11 on a slow machine":   {11, backupTime, 0, backupTime, 0, 4<<40 + backupMillis},
+		"version 11 on a slow machine":   {11, backupTime, 0, backupTime, 0, leadOfBackup},
 		"version 11 and centuries ahead": {11, backupTime, 0, backupTime.AddDate(500, 0, 0), 0, math.MaxInt64/10_000 + 1<<39},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -150,6 +154,11 @@ func TestFencingTokensAfterALossOfState(t *testing.T) {
 		"an older backup after a newer": {startFromBackup(t, restored, 2*hour, 0), startFromBackup(t, original, 3*hour, 0), true},
 		"a backup with an epoch":        {startFromCopy(t, inEpoch100, 2*hour), startFromBackup(t, inEpoch100, hour, 0), true},
 		"an empty server after a lead":  {startFromCopy(t, restored, 2*hour), startFromCopy(t, empty, 64*oneDay), true},
+
+		"a restore after a slow one":  {startFromBackup(t, original, -oneDay, 0), startFromBackup(t, original, hour, 0), true},
+		"a restore after one in 2025": {startFromBackup(t, original, -400*oneDay, 0), startFromBackup(t, original, hour, 0), true},
+		"two slow restores":           {startFromBackup(t, original, -99*oneDay, 0), startFromBackup(t, original, -98*oneDay, 0), true},
+		"a slow restore of a lead":    {startFromCopy(t, restored, 30*oneDay), startFromBackup(t, restored, -oneDay, 0), true},
 
 		"an empty server with a slow clock":  {startFromCopy(t, original, 2*hour), startFromCopy(t, empty, hour), false},
 		"an empty server during a lead":      {startFromCopy(t, restored, 2*hour), startFromCopy(t, empty, 63*oneDay), false},
