@@ -57,7 +57,8 @@ func TestRestoreStartsAnEpochOnlyIfTheClockIsNotEnough(t *testing.T) {
 
 		"a backup of version 11":         {11, backupTime, 0, anHourLater, 0, leadOfBackup + ticksPerHour},
 		"version 11 without a clock":     {11, time.Time{}, 0, anHourLater, 0, leadOfBackup + ticksPerHour},
-		"version 11 in epoch 3":          {11, backupTime, 3 << 40, anHourLater, 0, 4<<40 + anHourIntoEpoch},
+		"version 11 in epoch 2":          {11, backupTime, 2 << 40, anHourLater, 0, leadOfBackup + ticksPerHour},
+		"version 11 in epoch 3":          {11, backupTime, 3 << 40, anHourLater, 4, 4<<40 + anHourIntoEpoch},
 		"version 11 and a higher epoch":  {11, backupTime, 0, anHourLater, 100, 100<<40 + anHourIntoEpoch},
 		"version 11 on a slow machine":   {11, backupTime, 0, backupTime, 0, leadOfBackup},
 		"version 11 and centuries ahead": {11, backupTime, 0, backupTime.AddDate(500, 0, 0), 0, math.MaxInt64/10_000 + 1<<39},
@@ -85,6 +86,19 @@ func TestRestoreFailsAfterTheLastEpoch(t *testing.T) {
 
 	if _, err := table.RaiseTokensAfterRestore(backupTime, 0); !errors.Is(err, ErrNoEpoch) {
 		t.Errorf("got the error %v, want %v", err, ErrNoEpoch)
+	}
+}
+
+func TestRestoreOfVersion11BeyondTheLeadRequiresAnEpoch(t *testing.T) {
+	for _, leastEpoch := range []uint64{0, 3} {
+		table := New(testSettings())
+		table.raiseLevel(11)
+		readClock(table, backupTime)
+		table.grants.SkipTokens(3 << epochBits)
+
+		if _, err := table.RaiseTokensAfterRestore(backupTime.Add(time.Hour), leastEpoch); !errors.Is(err, ErrEpochRequired) {
+			t.Errorf("with the epoch %d, got the error %v, want %v", leastEpoch, err, ErrEpochRequired)
+		}
 	}
 }
 

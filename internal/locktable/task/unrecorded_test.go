@@ -28,7 +28,8 @@ func (s *story) restoreAfter(outage time.Duration) (isListed bool) {
 	backedUp := s.wall()
 	s.ahead += outage
 
-	if _, err := s.table.RaiseTokensAfterRestore(s.wall(), 0); err != nil {
+	nextEpoch := locktable.EpochOf(s.table.Stats().LastToken) + 1 // a second restore at version 11 requires it
+	if _, err := s.table.RaiseTokensAfterRestore(s.wall(), nextEpoch); err != nil {
 		s.Fatal(err)
 	}
 	names := s.table.LoseUnrecordedAttempts(func(spec task.Spec) (start, end int64, ok bool) {
