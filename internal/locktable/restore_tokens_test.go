@@ -52,7 +52,7 @@ func TestRestoreStartsAnEpochOnlyIfTheClockIsNotEnough(t *testing.T) {
 		"the time of the backup":    {12, backupTime, 0, backupTime, 0, leadOfBackup},
 		"a machine an hour behind":  {12, backupTime, 0, backupTime.Add(-time.Hour), 0, leadOfBackup - ticksPerHour},
 		"a machine in 1970":         {12, backupTime, 0, time.Unix(60, 0), 0, leadOfBackup - 1<<37 - backupMillis},
-		"a slow machine and a lead": {12, backupTime, leadOfBackup - 1<<38 + 1, backupTime, 0, 4<<40 + backupMillis},
+		"a slow machine and a lead": {12, backupTime, leadOfBackup, backupTime, 4, 4<<40 + backupMillis},
 		"a backup from 2036":        {12, backupTime.AddDate(9, 0, 0), 0, backupTime, 0, 30<<40 + backupMillis},
 
 		"a backup of version 11":         {11, backupTime, 0, anHourLater, 0, leadOfBackup + ticksPerHour},
@@ -89,15 +89,24 @@ func TestRestoreFailsAfterTheLastEpoch(t *testing.T) {
 	}
 }
 
-func TestRestoreOfVersion11BeyondTheLeadRequiresAnEpoch(t *testing.T) {
-	for _, leastEpoch := range []uint64{0, 3} {
-		table := New(testSettings())
-		table.raiseLevel(11)
-		readClock(table, backupTime)
-		table.grants.SkipTokens(3 << epochBits)
+func TestRestoreRequiresAnEpochThatASecondRestoreWouldNotOutrank(t *testing.T) {
+	for name, test := range map[string]struct {
+		level uint32
+		last  uint64 // in epoch 3
+		after time.Duration
+	}{
+		"version 11 beyond the lead": {11, 3 << epochBits, time.Hour},
+		"a slow machine and a lead":  {12, leadOfBackup - restoreLead/2, -time.Hour},
+	} {
+		for _, leastEpoch := range []uint64{0, 3} {
+			table := New(testSettings())
+			table.raiseLevel(test.level)
+			readClock(table, backupTime)
+			table.grants.SkipTokens(test.last)
 
-		if _, err := table.RaiseTokensAfterRestore(backupTime.Add(time.Hour), leastEpoch); !errors.Is(err, ErrEpochRequired) {
-			t.Errorf("with the epoch %d, got the error %v, want %v", leastEpoch, err, ErrEpochRequired)
+			if _, err := table.RaiseTokensAfterRestore(backupTime.Add(test.after), leastEpoch); !errors.Is(err, ErrEpochRequired) {
+				t.Errorf("%s, with the epoch %d: got the error %v, want %v", name, leastEpoch, err, ErrEpochRequired)
+			}
 		}
 	}
 }
@@ -172,7 +181,7 @@ func TestFencingTokensAfterALossOfState(t *testing.T) {
 		"a restore after a slow one":  {startFromBackup(t, original, -oneDay, 0), startFromBackup(t, original, hour, 0), true},
 		"a restore after one in 2025": {startFromBackup(t, original, -400*oneDay, 0), startFromBackup(t, original, hour, 0), true},
 		"two slow restores":           {startFromBackup(t, original, -99*oneDay, 0), startFromBackup(t, original, -98*oneDay, 0), true},
-		"a slow restore of a lead":    {startFromCopy(t, restored, 30*oneDay), startFromBackup(t, restored, -oneDay, 0), true},
+		"a slow restore of a lead":    {startFromCopy(t, restored, 30*oneDay), startFromBackup(t, restored, -oneDay, 4), true},
 
 		"an empty server with a slow clock":  {startFromCopy(t, original, 2*hour), startFromCopy(t, empty, hour), false},
 		"an empty server during a lead":      {startFromCopy(t, restored, 2*hour), startFromCopy(t, empty, 63*oneDay), false},
