@@ -124,6 +124,45 @@ func TestOnlyTheLastReleaseTakesAReservedConnection(t *testing.T) {
 	})
 }
 
+// Cancelling a renewal closes its reserved connection.
+func TestReleaseLetsARenewalFinishIfOtherLeasesNeedItsConnection(t *testing.T) {
+	for name, hasOtherLease := range map[string]bool{"another lease": true, "the last lease": false} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, b *fixture) {
+				c := b.client()
+				lease := b.lock(c, "x", TTL(30*time.Second))
+				if hasOtherLease {
+					b.lock(c, "y", TTL(30*time.Second))
+				}
+
+				renewals := make(chan *http.Request, 1)
+				b.net.set(func(_ string, req *http.Request) fault {
+					if req.URL.Path != "/v1/locks/x/renew" {
+						return fault{}
+					}
+					renewals <- req
+					return fault{blackHole: true}
+				})
+				renewal := (<-renewals).Context()
+
+				start := time.Now()
+				if err := lease.Unlock(t.Context()); err != nil || time.Since(start) > 0 {
+					t.Errorf("the release took %v, with the error %v", time.Since(start), err)
+				}
+
+				var want time.Duration
+				if hasOtherLease {
+					want = lastRenewalGrace
+				}
+				<-renewal.Done()
+				if got := time.Since(start); got != want {
+					t.Errorf("the renewal was cancelled after %v, want %v", got, want)
+				}
+			})
+		})
+	}
+}
+
 // If a load balancer has dropped the reserved connections, each would cost the release an attempt.
 func TestOnlyTheFirstAttemptOfAReleaseTakesAReservedConnection(t *testing.T) {
 	c, err := New([]string{"http://a"})
