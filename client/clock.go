@@ -22,7 +22,7 @@ func (i instant) sub(j instant) time.Duration { return time.Duration(i - j) }
 // clock is the source of instants.
 type clock struct {
 	start time.Time
-	// suspended returns the total time that the machine has been suspended since boot, if known.
+	// suspended returns the total time that the machine has been suspended, as far as it is known.
 	suspended func() time.Duration
 	// suspendedAtStart is the value of suspended at the start.
 	suspendedAtStart time.Duration
