@@ -2,6 +2,7 @@ package supervise
 
 import (
 	"fmt"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -9,9 +10,19 @@ import (
 
 func now() instant { return readClock(unix.CLOCK_MONOTONIC) } // keeps running during sleep
 
-// uncountedSuspend returns the total time that the system has been suspended, which the lease's
-// clock may not count. The Go client counts it only if it can read the boot time.
+// leaseCountsSleep reports whether the Go client can read the boot time, which it needs to count
+// sleep. A sandbox may deny that.
+var leaseCountsSleep = sync.OnceValue(func() bool {
+	_, err := unix.SysctlTimeval("kern.boottime")
+	return err == nil
+})
+
+// uncountedSuspend returns the total time that the system has been suspended, unless the lease's
+// clock counts that time.
 func uncountedSuspend() time.Duration {
+	if leaseCountsSleep() {
+		return 0
+	}
 	return time.Duration(now() - readClock(unix.CLOCK_UPTIME_RAW))
 }
 
