@@ -52,6 +52,46 @@ func TestStepBackUndoesOnlyWhatTheWrongClockHasCaused(t *testing.T) {
 	}
 }
 
+// The history can drop a run at any time, so the task itself must remember the run too.
+func TestStepBackKeepsTheCurrentRunIfItHadWork(t *testing.T) {
+	j := job{cron: nightly, startWithin: 90 * time.Minute}
+	for name, act := range map[string]func(*story){
+		"it was done by hand": func(s *story) {
+			s.cannotStart(j)
+			s.settle(done, 0, locktable.Done)
+		},
+		"it was done by hand, and has left the history": func(s *story) {
+			s.cannotStart(j)
+			s.settle(done, 0, locktable.Done)
+			s.fillHistory()
+		},
+		"it was skipped after a failure": func(s *story) {
+			s.call(j, failure, day)
+			s.elapsed += 40 * time.Minute
+			s.reject(j)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newStory(t, command.Version)
+			s.elapsed = 23 * time.Hour
+
+			s.whileAhead(2*time.Hour, func() { act(s) })
+
+			equal(s, "the time of the current run", s.report().SlotStart, at(day))
+		})
+	}
+}
+
+func TestReadingThatIsBehindIsNoStepBack(t *testing.T) {
+	s, j := newStory(t, command.Version), job{cron: hourly}
+	s.begin(j)
+	s.queue(s.claim(j))
+
+	s.require(command.FromCalendar(&command.Calendar{At: at(-time.Second)}), locktable.Done)
+
+	equal(s, "the number of waiters", s.report().Waiters, 1)
+}
+
 func TestStepBackKeepsRunsOfTheNext24Hours(t *testing.T) {
 	for name, row := range map[string]struct {
 		version   uint32

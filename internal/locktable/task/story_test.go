@@ -125,6 +125,16 @@ func (s *story) limitHistory(runs uint32) {
 	s.require(command.FromConfigure(&command.Configure{Settings: settings}), locktable.Done)
 }
 
+// fillHistory gives all the space in the history to another job, so that the story's job keeps no run.
+func (s *story) fillHistory() {
+	s.Helper()
+	s.limitHistory(1)
+	other := s.claim(job{cron: nightly})
+	other.Name = "another job" // of two histories with the same length, the later name loses a run
+	other.CannotStart = "the lock is held"
+	s.require(command.FromClaimTask(other), locktable.NotClaimable)
+}
+
 // period returns the present period of a cron expression.
 func (s *story) period(cron string) (start, end int64) {
 	if cron != weekdays {

@@ -71,6 +71,7 @@ func TestRestoreEndsTheLatestRunOfAJobThatMustNotRepeat(t *testing.T) {
 			s.wantOutcome(day, task.RunMissed)
 			s.wantOutcome(2*day, row.want)
 			s.wantFindings(diagnostics.TaskOverdue, diagnostics.TaskFailed)
+			equal(s, "the start of the first attempt", s.entry(2*day).FirstStarted, at(2*day))
 			if text := s.entry(2 * day).Text; !strings.Contains(text, "restored") {
 				s.Errorf("the error is %q, and does not name the restore", text)
 			}
@@ -79,6 +80,30 @@ func TestRestoreEndsTheLatestRunOfAJobThatMustNotRepeat(t *testing.T) {
 			s.call(row.job, success, 3*day)
 		})
 	}
+}
+
+// The backup has a failed attempt of Monday's run, and then a call that could not start another.
+func TestRestoreRecordsAnAttemptOfItsOwn(t *testing.T) {
+	atBothVersions(t, "at most once", func(s *story) {
+		failed := s.begin(payout)
+		s.elapsed = time.Minute
+		finish := &command.FinishTask{Name: taskName, Key: failed.key, Text: failure, Output: "disk full", Failed: true}
+		s.require(command.FromFinishTask(finish), locktable.Finished)
+		s.elapsed = time.Hour
+		s.cannotStart(payout)
+
+		s.restoreAfter(time.Hour)
+
+		report, entry := s.report(), s.entry(0)
+		equal(s, "the attempts of the task", report.Attempts, 2)
+		equal(s, "the error of the task", report.Text, entry.Text)
+		equal(s, "the output of the task", report.Output, "")
+		equal(s, "the start of the attempt", report.Since, s.table.Now())
+		equal(s, "the end of the attempt", report.Ended, s.table.Now())
+		equal(s, "the owner in the history", entry.Owner, "")
+		equal(s, "the duration in the history", entry.Duration, 0)
+		equal(s, "why the run could not start", entry.CannotStart, "")
+	})
 }
 
 func TestRunThatARestoreHasEndedCanBeSettled(t *testing.T) {
@@ -138,6 +163,8 @@ func TestRestoreEndsARequestedRun(t *testing.T) {
 			s.wantOutcome(row.scheduled, task.RunFailed)
 			s.wantOutcome(day, task.RunFailed)
 			equal(s, "whether a run is requested", s.report().Requested, false)
+			// A verdict names its run by the fencing token.
+			equal(s, "whether the runs share a fencing token", s.entry(row.scheduled).Token == s.entry(day).Token, false)
 		})
 	}
 }
@@ -168,6 +195,47 @@ func TestRestoreEndsTheLatestRunWhileAnOlderOneIsRunning(t *testing.T) {
 		s.call(payout, success, nothing)
 		s.settle(retry, s.entry(day).Token, locktable.Done)
 		s.call(payout, success, day)
+	})
+}
+
+// A full history drops runs, so it must not be the only record of the run that the restore has ended.
+func TestRestoreProtectsTheLatestRunWithoutTheHistory(t *testing.T) {
+	atBothVersions(t, "at most once", func(s *story) {
+		s.fillHistory()
+		older := s.begin(payout)
+		s.restoreAfter(day)
+		equal(s, "the length of the history", len(s.report().PastRuns()), 0)
+
+		s.succeed(older)
+
+		equal(s, "the status of the latest run", s.reject(payout).Status, task.Unknown)
+	})
+}
+
+// The limit of the newest attempt is 1, but the lost attempt is the second one of its run.
+func TestRestoreEndsARunThatHasHadMoreAttemptsThanTheLimit(t *testing.T) {
+	atBothVersions(t, "one attempt", func(s *story) {
+		s.call(job{cron: nightly}, failure, 0)
+		s.elapsed = time.Hour
+		s.trigger()
+		s.call(digest, failure, time.Hour)
+
+		s.restoreAfter(time.Hour)
+
+		s.wantOutcome(0, task.RunFailed)
+	})
+}
+
+func TestRestoreLeavesAManualRunToTheAttemptThatItShares(t *testing.T) {
+	atBothVersions(t, "at most once", func(s *story) {
+		shared := s.reserve(s.claim(payout))
+		s.elapsed = time.Second
+		s.trigger()
+
+		equal(s, "whether the task is listed", s.restoreAfter(time.Hour), false)
+
+		s.succeed(shared)
+		s.wantOutcome(time.Second, task.RunSucceeded)
 	})
 }
 
