@@ -104,6 +104,32 @@ func TestEndSessionsStartsAgainAfterTheVersionHasRisen(t *testing.T) {
 	}
 }
 
+// Clients choose session IDs, so a cursor from below level 12 can look like the number of a pass.
+func TestEndSessionsTakesNoSessionIDForAPass(t *testing.T) {
+	table := newTable(testSettings())
+	fill(t, table, 1, Granted, ownLocks("ci"))
+
+	endSessionsBatch(table, fmt.Sprintf("%032d", passSharedSessions), false)
+	if !table.Summary("job/000000").Stopping {
+		t.Error("the lease is not stopping")
+	}
+}
+
+// What a batch has stopped is still in the table, and the next batch must not count it again.
+func TestEndSessionsContinuesAfterItsCursor(t *testing.T) {
+	table := newTable(testSettings())
+	fill(t, table, 2, Granted, ownLocks("ci"))
+	open := &command.OpenSession{Id: pad("s"), Ttl: int64(time.Minute), Owner: Verified("ci", "")}
+	table.Apply(0, []*command.Command{command.FromOpenSession(open)})
+
+	if outcome, _ := endSessionsBatch(table, fmt.Sprint(passSharedSessions, ":", pad("s")), false); outcome.Released != 0 {
+		t.Errorf("ended %d sessions after the last one", outcome.Released)
+	}
+	if outcome, _ := endSessionsBatch(table, fmt.Sprint(passLeases, ":job/000000"), false); outcome.Released != 2 {
+		t.Errorf("ended %d sessions, want the second lease and the shared session", outcome.Released)
+	}
+}
+
 // BenchmarkEndSessions ends the leases of an access token at two sizes. The time per lease should be
 // about the same, and no batch should block the table for much more than 100 ms. Run it with
 // -benchtime 1x.

@@ -38,6 +38,14 @@ func TestOnlyAnyKeyDescribesAStoppingLease(t *testing.T) {
 	}
 }
 
+func TestTaskReportShowsAStoppingClaim(t *testing.T) {
+	table := newTable(testSettings())
+	apply(t, table, "task claim a report ttl=10; task forget report stop token=1")
+	if report, _ := table.TaskReport("report"); report.Stopping == nil || !report.Stopping.DeletesTask {
+		t.Errorf("got the mark %+v, want one that deletes the task", report.Stopping)
+	}
+}
+
 // Clients take a listing with fewer keys than the count to be truncated, and draw no conclusion from it.
 func TestSessionCountsNoStoppingLeaseBeyondTheListing(t *testing.T) {
 	table := newTable(testSettings())

@@ -348,3 +348,19 @@ func TestConditionalSearchesTheFirstThousandHolders(t *testing.T) {
 		t.Errorf("holder 1001: got %s, want Held", showOutcome(o))
 	}
 }
+
+func TestReplaceable(t *testing.T) {
+	for script, want := range map[string]bool{
+		"acquire k a/b ttl=60": true,
+		"acquire k c ttl=60":   false,
+		"limit a/b 1":          false,
+		"acquire k a/b ttl=60; break a/b stop token=1":             false,
+		"acquire k a/b ttl=60; acquire l a/ tree=1 ttl=60 wait=60": false,
+	} {
+		table := newTable(testSettings())
+		apply(t, table, script)
+		if got := table.Replaceable("a/b"); got != want {
+			t.Errorf("after %q, got %t, want %t", script, got, want)
+		}
+	}
+}
