@@ -239,6 +239,23 @@ func TestRestoreLeavesAManualRunToTheAttemptThatItShares(t *testing.T) {
 	})
 }
 
+func TestRestoreEndsAManualRunThatCameTooLateToShareAnAttempt(t *testing.T) {
+	atBothVersions(t, "at most once", func(s *story) {
+		shared := s.reserve(s.claim(payout))
+		s.elapsed = time.Second
+		s.trigger()
+		s.startWork(shared, locktable.Renewed)
+		s.elapsed = time.Minute
+		s.trigger()
+
+		s.restoreAfter(time.Hour)
+
+		s.succeed(shared)
+		s.call(payout, success, nothing)
+		s.wantOutcome(time.Minute, task.RunUnknown)
+	})
+}
+
 func TestRestoreCountsAClaimAsStarted(t *testing.T) {
 	for name, prepare := range map[string]func(*command.ClaimTask){
 		"a reserved claim":     func(claim *command.ClaimTask) { claim.Reserve = true },
