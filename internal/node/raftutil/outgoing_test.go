@@ -99,16 +99,17 @@ func TestRequestSizeIsLimitedOnlyBeyond64Entries(t *testing.T) {
 func TestRequestsToDistantFollowerGrowWhileItRespondsQuickly(t *testing.T) {
 	const quick, slow = distance, distance + 300*time.Millisecond
 	for name, tt := range map[string]struct {
-		isNear, fails bool
-		entrySize     int
-		took          []time.Duration // each request
-		want          []int           // its entries
+		isNear, fails, rejects bool
+		entrySize              int
+		took                   []time.Duration // each request
+		want                   []int           // its entries
 	}{
 		"fast link":       {entrySize: 2 << 10, took: []time.Duration{quick, quick, quick, quick}, want: []int{64, 128, 256, 512}},
 		"large entries":   {entrySize: 32 << 10, took: []time.Duration{quick, quick, quick}, want: []int{64, 128, 128}},
 		"slow link":       {entrySize: 2 << 10, took: []time.Duration{slow, slow}, want: []int{64, 64}},
 		"link slows down": {entrySize: 2 << 10, took: []time.Duration{quick, slow, quick}, want: []int{64, 128, 64}},
 		"failure":         {fails: true, entrySize: 2 << 10, took: []time.Duration{quick, quick}, want: []int{64, 64}},
+		"rejection":       {rejects: true, entrySize: 2 << 10, took: []time.Duration{quick, quick}, want: []int{64, 64}},
 		"near follower":   {isNear: true, entrySize: 2 << 10, took: []time.Duration{0, 0}, want: []int{64, 64}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -126,7 +127,7 @@ func TestRequestsToDistantFollowerGrowWhileItRespondsQuickly(t *testing.T) {
 					if tt.fails {
 						m.response <- nil
 					} else {
-						m.response <- success()
+						m.response <- &raft.AppendEntriesResponse{RPCHeader: from("n2"), Term: 1, Success: !tt.rejects}
 					}
 					synctest.Wait()
 				}
