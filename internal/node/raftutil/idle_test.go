@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
@@ -114,4 +116,38 @@ func TestCommitAfterSlowWriteIsNotHeldBack(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The follower has acknowledged an equal request. The node does not lead, as if it had just stepped down.
+func TestObsoleteEmptyRequestIsNotSent(t *testing.T) {
+	for name, tt := range map[string]struct {
+		appended []*raft.Log // before the request is repeated
+		wantWait time.Duration
+	}{
+		"the node has stepped down": {wantWait: time.Second},
+		"the log has a new entry":   {appended: commandAt(2, 1)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := openScripted(t)
+				go func() { (<-s.transport.sent).response <- success() }()
+				sendCommitIndex := func() error {
+					req := &raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 1, PrevLogTerm: 1, LeaderCommitIndex: 1}
+					return s.Guard().AppendEntries("n2", "n2", req, &raft.AppendEntriesResponse{})
+				}
+				if err := sendCommitIndex(); err != nil {
+					t.Fatal(err)
+				}
+				s.call(&raft.AppendEntriesRequest{RPCHeader: from("n3"), Term: 1, PrevLogEntry: 1, PrevLogTerm: 1, Entries: tt.appended})
+
+				start := time.Now()
+				result := make(chan error, 1)
+				go func() { result <- sendCommitIndex() }()
+
+				if err := Receive(t, result); err != nil || time.Since(start) != tt.wantWait {
+					t.Errorf("got the error %v after %v, want none after %v", err, time.Since(start), tt.wantWait)
+				}
+			})
+		})
+	}
 }

@@ -91,6 +91,17 @@ func TestOnlyDistantFollowerGetsPipeline(t *testing.T) {
 	})
 }
 
+// Raft also asks for a pipeline after a request that the guard has answered itself, without a connection.
+func TestNoPipelineWithoutAConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openScripted(t)
+		s.transport.hasNoStreams = true
+		if p := s.openPipeline("n2", "n2"); p != nil {
+			t.Error("got a pipeline")
+		}
+	})
+}
+
 // Raft ignores the error of a future, and would count the response as contact or as an acknowledgement.
 func TestFailedResponseDoesNotReachRaft(t *testing.T) {
 	for name, fail := range map[string]func(first sent){
@@ -182,6 +193,9 @@ type scriptedStream struct {
 }
 
 func (t *scriptedTransport) OpenStream(to raft.ServerAddress) raftutil.Stream {
+	if t.hasNoStreams {
+		return nil
+	}
 	return &scriptedStream{transport: t, to: raft.ServerID(to), inFlight: make(chan sent, 1000)}
 }
 

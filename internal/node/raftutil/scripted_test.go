@@ -165,6 +165,8 @@ type scriptedTransport struct {
 	sent      chan sent
 	done      chan struct{}
 	heartbeat func(raft.RPC)
+
+	hasNoStreams bool // OpenStream finds no connection
 }
 
 func (t *scriptedTransport) Consumer() <-chan raft.RPC                 { return t.in }

@@ -83,6 +83,13 @@ func TestEntriesShareOneConnection(t *testing.T) {
 	}
 }
 
+func TestNoStreamWithoutAConnection(t *testing.T) {
+	link := openEntryLink(t, acknowledge)
+	if stream := link.leader.(raftutil.Streamer).OpenStream(link.addr); stream != nil {
+		t.Errorf("got the stream %#v", stream)
+	}
+}
+
 // The guard of a node that is shutting down returns an error without a response.
 func TestErrorWithoutResponseReachesTheLeader(t *testing.T) {
 	link := openEntryLink(t, func(rpc raft.RPC) { rpc.Respond(nil, raft.ErrTransportShutdown) })

@@ -68,7 +68,7 @@ func TestWindowWaitsForAMessageToSend(t *testing.T) {
 func TestWindowRemovesFlightsInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		window := Window{PerRoundTrip: 16, MaxSize: 1000}
-		first, second := window.Add(1), window.Add(1)
+		first, second := window.Add(1000), window.Add(1)
 		second.End()
 		time.AfterFunc(time.Second, first.End)
 
@@ -76,6 +76,9 @@ func TestWindowRemovesFlightsInOrder(t *testing.T) {
 		window.Await(0, alwaysReady, nil)
 		if took := time.Since(start); took != time.Second || window.Len() != 1 {
 			t.Errorf("Await returned after %v and left %d flights, want 1s and 1", took, window.Len())
+		}
+		if !window.isOpen(time.Second) {
+			t.Error("the size of the removed flight still counts")
 		}
 	})
 }

@@ -621,6 +621,52 @@ func TestUnansweredPartsTimeOut(t *testing.T) {
 	})
 }
 
+// A finished request is recycled, so a stall would wake its next sender before that has a result.
+func TestStallDetectorKeepsNoFinishedPart(t *testing.T) {
+	for name, steps := range map[string][]ForwardInterceptor{
+		"all parts succeed":       nil,
+		"the last part is resent": {rejectCommand, passOn, rejectCommand},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withParts(t, func(t *testing.T, c *partsTrio) {
+				c.script(steps...)
+				var last <-chan Result
+				for range 3 {
+					last = startProposal(t, c.follower, doNothing())
+					time.Sleep(partInterval)
+				}
+
+				var hasKept bool
+				for len(last) == 0 {
+					time.Sleep(time.Millisecond)
+					synctest.Wait()
+					hasKept = hasKept || c.follower.Replicator.StallDetectorHasFinishedRequest()
+				}
+				if hasKept {
+					t.Error("the stall detector has kept a finished request")
+				}
+			})
+		})
+	}
+}
+
+// The batch was accepted just before the node lost its leadership. Nothing is left of it to forward.
+func TestDistantFollowerRejectsWhatWasForwardedToIt(t *testing.T) {
+	withParts(t, func(t *testing.T, c *partsTrio) {
+		msg := &command.Forward{Sender: 7, Sequence: 1, Commands: []*command.Command{setValue("db", "a")}}
+
+		resp := c.follower.Replicator.HandleForward(t.Context(), c.follower.Engine.Term()-1, msg)
+
+		if outcomes := resp.GetForwarded().GetOutcomes(); len(outcomes) != 1 || outcomes[0].GetFailure() != command.WireOutcome_UNAVAILABLE {
+			t.Errorf("got %v, want a rejection", resp)
+		}
+		MustPropose(t, c.follower, setValue("db", "b"), locktable.Granted)
+		if arrived := c.arrivals(); len(arrived) != 1 {
+			t.Errorf("got %+v, want only the follower's own command", arrived)
+		}
+	})
+}
+
 func TestShutdownFinishesPartsInFlight(t *testing.T) {
 	withParts(t, func(t *testing.T, c *partsTrio) {
 		closed := make(chan error, 1)

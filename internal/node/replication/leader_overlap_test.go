@@ -214,6 +214,35 @@ func TestRejectedEntryIsNotOvertaken(t *testing.T) {
 	})
 }
 
+// If it retried the entry in a loop, it would never notice a stuck transfer, nor forward after a
+// successful one.
+func TestRejectedEntrySuspendsLeadingAtADistance(t *testing.T) {
+	withDistantLeader(t, func(t *testing.T, l distantLeader) {
+		// A second attempt takes time, because a busy loop would stop the bubble's clock.
+		l.beforePropose.once(func() { l.beforePropose.once(func() { time.Sleep(time.Second) }) })
+		imitateTransfer(l.Node)
+
+		acquired := startProposal(t, l.Node, setValue("db", "a"))
+
+		if l.Leads() {
+			t.Error("the node still acts as the leader")
+		}
+		assertResult(t, acquired, locktable.Granted)
+	})
+}
+
+// The leader's loop is idle, and has not noticed the election when the command arrives.
+func TestDeposedDistantLeaderForwardsItsNextCommand(t *testing.T) {
+	withDistantLeader(t, func(t *testing.T, l distantLeader) {
+		l.net.Followers()[0].Engine.StartElection(l.Engine.Term())
+		for l.Leads() {
+			time.Sleep(time.Millisecond)
+		}
+
+		MustPropose(t, l.Node, setValue("db", "a"), locktable.Granted)
+	})
+}
+
 // The leader's goroutine is not scheduled while two entries are applied.
 func TestOverlappingEntriesKeepTheirOutcomes(t *testing.T) {
 	withDistantLeader(t, func(t *testing.T, l distantLeader) {
