@@ -157,3 +157,14 @@ func TestRevokedWaiterLeavesTheQueueAtTheNextRenewal(t *testing.T) {
 		}
 	})
 }
+
+// Only an error after the first batch leaves the outcome unknown.
+func TestEndingSessionsWithoutALeaderChangesNothing(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *testServer) {
+		s.node.partitioned.Store(true)
+
+		if _, err := s.svc.EndSessions(s.client(), "web", false); codeOf(err) != apierr.CodeUnavailable {
+			t.Errorf("got the error %v, want unavailable", err)
+		}
+	})
+}

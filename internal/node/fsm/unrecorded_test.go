@@ -11,18 +11,19 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 )
 
 // backupWithOpenRun returns a backup in which today's run of a daily at-most-once job awaits its retry.
-// Today is the first day of 2027.
-func backupWithOpenRun(t *testing.T, schedule *command.TaskSchedule) (backup []byte, today time.Time) {
+// Today is the first day of 2027. sim may be nil.
+func backupWithOpenRun(t *testing.T, sim *node.Simulation, schedule *command.TaskSchedule) (backup []byte, today time.Time) {
 	synctest.Test(t, func(t *testing.T) {
 		today = time.Date(2027, time.January, 1, 0, 0, 0, 0, time.UTC)
 		time.Sleep(time.Until(today))
-		lost := Open(t, "")
+		lost := OpenConfig(t, node.Config{Simulation: sim})
 		MustPropose(t, lost, command.FromClaimTask(&command.ClaimTask{
 			Name: "payout", Key: Key("a"), Ttl: int64(time.Minute), Keep: -1, AtMostOnce: true,
 			Schedule: schedule, SlotStart: today.UnixNano(), SlotEnd: today.Add(24 * time.Hour).UnixNano(),
@@ -36,15 +37,17 @@ func backupWithOpenRun(t *testing.T, schedule *command.TaskSchedule) (backup []b
 func TestRestoreEndsTheLatestRunByTheMachinesClock(t *testing.T) {
 	const day = 24 * time.Hour
 	for name, test := range map[string]struct {
+		sim         *node.Simulation
 		schedule    *command.TaskSchedule
 		after, want time.Duration // from the backup to the restore, and to the run that becomes unknown
 	}{
-		"an interval":            {&command.TaskSchedule{Every: int64(day)}, 2*day + time.Hour, 2 * day},
-		"a cron expression":      {&command.TaskSchedule{Cron: "0 1 * * *", Zone: "Europe/Berlin"}, 2*day + time.Hour, 2 * day},
-		"a clock that is behind": {&command.TaskSchedule{Every: int64(day)}, -2 * day, 0},
+		"an interval":            {nil, &command.TaskSchedule{Every: int64(day)}, 2*day + time.Hour, 2 * day},
+		"a cron expression":      {nil, &command.TaskSchedule{Cron: "0 1 * * *", Zone: "Europe/Berlin"}, 2*day + time.Hour, 2 * day},
+		"a clock that is behind": {nil, &command.TaskSchedule{Every: int64(day)}, -2 * day, 0},
+		"an old cluster version": {AtVersion(legacy.VersionSchedules), &command.TaskSchedule{Every: int64(day)}, 2*day + time.Hour, 2 * day},
 	} {
 		t.Run(name, func(t *testing.T) {
-			backup, today := backupWithOpenRun(t, test.schedule)
+			backup, today := backupWithOpenRun(t, test.sim, test.schedule)
 			dir := t.TempDir()
 			var log strings.Builder
 
@@ -74,7 +77,7 @@ func TestRestoreEndsTheLatestRunByTheMachinesClock(t *testing.T) {
 }
 
 func TestRestoreOfAProtectedJobNeedsAClockThatIsSet(t *testing.T) {
-	backup, _ := backupWithOpenRun(t, &command.TaskSchedule{Every: int64(24 * time.Hour)})
+	backup, _ := backupWithOpenRun(t, nil, &command.TaskSchedule{Every: int64(24 * time.Hour)})
 	dir := t.TempDir()
 
 	_, err := mustReadBackup(t, backup).Bootstrap(node.BootstrapOptions{Dir: dir, Now: time.Unix(60, 0)})

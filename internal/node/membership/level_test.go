@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -311,6 +312,40 @@ func TestStartIsCancelledWhileItWaitsForLostLeader(t *testing.T) {
 		}
 		if !errors.Is(err, context.Canceled) {
 			t.Errorf("got error %v, want a cancellation", err)
+		}
+	})
+}
+
+// Otherwise a replay of the log would depend on the defaults of the release that replays it. The log
+// starts at cluster version 1, which has no limit on tasks.
+func TestNewLogStartsWithTheServerLimits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		settings := locktable.DefaultSettings()
+		settings.MaxTasks = 5
+		n := OpenConfig(t, node.Config{Dir: "data", Simulation: DirsInMemory(), Settings: settings})
+
+		var stored raft.Log
+		for index := uint64(1); stored.Index == 0 || stored.Type != raft.LogCommand; index++ {
+			if err := n.Store.Log().GetLog(index, &stored); err != nil {
+				t.Fatal(err)
+			}
+		}
+		first, err := command.Current.Decode(stored.Data)
+		if cmds := first.GetCommands(); err != nil || len(cmds) != 1 || cmds[0].GetConfigure() == nil {
+			t.Errorf("the log starts with %v (error %v)", first, err)
+		}
+	})
+}
+
+// An acquire that may wait takes another path to the log. An older member would exit at its entry.
+func TestWaitingAcquireIsCheckedAgainstTheClusterVersion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := OpenConfig(t, node.Config{Simulation: version1})
+		acquire := newCommand("a").GetAcquire()
+		acquire.Wait = int64(time.Minute)
+
+		if outcome, err := n.Acquire(t.Context(), acquire, node.Policy{}); !errors.Is(err, node.ErrNotYetSupported) {
+			t.Errorf("got code %d, error %v", outcome.Code, err)
 		}
 	})
 }

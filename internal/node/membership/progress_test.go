@@ -69,6 +69,11 @@ func TestFollowersReplaceALeaderThatCannotCommitOnlyIfNoEntriesArrive(t *testing
 		}
 		requireProblem(t, follower, "cannot replicate")
 		requireTerm(t, follower, term)
+		for _, member := range follower.Members(t.Context()) {
+			if !strings.Contains(member.Problem, "cannot replicate") {
+				t.Errorf("the status of %s has the problem %q", member.Name, member.Problem)
+			}
+		}
 
 		time.Sleep(noticed)
 		if leader.Leads() {
