@@ -52,7 +52,7 @@ class Network {
 		let text = "";
 		for await (const chunk of request) text += String(chunk);
 
-		if (method === "POST") {
+		if (method === "POST" && !request.url?.endsWith("/handover")) {
 			// The next request needs a new connection, and so a lookup.
 			const { key } = JSON.parse(text) as { key: string };
 			response.writeHead(200, { Connection: "close" }).end(JSON.stringify({ key, token: 1, ttl: 3600, expires_in: 3600 }));
@@ -79,6 +79,16 @@ describe("a name's previous address, without TLS", () => {
 		assert.deepEqual(network.received.map(({ method }) => method), ["POST", "DELETE"]);
 		network.finishLookups();
 		await (await acquired).release();
+	});
+
+	it("gets a handover", async (t) => {
+		const network = new Network();
+		const dd = await network.newClient(t);
+		const lease = await dd.lock("a");
+
+		await Promise.all([network.holdLookups(), lease.handOver("successor")]);
+
+		assert.equal(lease.held, false);
 	});
 
 	for (const [name, isAnotherServer] of [["keeps its connection if it knows the lease", false], ["loses its connection if it rejects the lease", true]] as const) {
