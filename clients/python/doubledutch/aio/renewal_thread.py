@@ -10,9 +10,11 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import math
 import os
 import threading
 import time
+from collections import deque
 from typing import Callable, Protocol
 
 from ..interruptions import is_interruption, start_thread
@@ -20,6 +22,11 @@ from ..safe_log import log
 
 POLL_INTERVAL = 1.0
 """How often the thread looks at its leases, in seconds."""
+MIN_RENEWAL_RATE = 200
+"""The thread is making progress if it has renewed this many leases in the last second.
+
+It manages several hundred with a quarter of a core, but about 100 beside C calls that hold the GIL.
+"""
 
 
 class Renewable(Protocol):
@@ -33,6 +40,7 @@ class RenewalThread:
     def __init__(self) -> None:
         self._leases: set[Renewable] = set()
         self._has_warned = False
+        self._renewal_times = deque([-math.inf], maxlen=MIN_RENEWAL_RATE)
 
         # The mutex keeps the thread from ending just as a lease is added.
         self._mutex = threading.Lock()
@@ -57,6 +65,18 @@ class RenewalThread:
         if loop is not None:
             with contextlib.suppress(RuntimeError):  # the thread has just ended
                 loop.call_soon_threadsafe(callback)
+
+    def is_current(self) -> bool:
+        """Returns whether the running event loop is the thread's."""
+        return asyncio.get_running_loop() is self.loop
+
+    def count_renewal(self) -> None:
+        """Records a successful renewal, unless the application's loop has made it."""
+        if self.is_current():
+            self._renewal_times.append(time.monotonic())
+
+    def is_making_progress(self) -> bool:
+        return time.monotonic() - self._renewal_times[0] < 1
 
     def _start(self) -> bool:
         starter = threading.get_native_id()
