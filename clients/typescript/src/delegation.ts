@@ -60,6 +60,8 @@ export interface Delegation {
 	readonly id: number;
 	/** Whether a thread is running. That does not show that it can reach the servers. */
 	readonly isActive: boolean;
+	/** Whether the thread has recently renewed many leases, of any client. */
+	isMakingProgress(): boolean;
 	/** Sends the current assignment. It arrives even if the event loop is blocked from now on. */
 	update(): void;
 	/** Returns the news since the last call, oldest first. It needs no turn of the event loop. */

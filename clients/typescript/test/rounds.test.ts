@@ -55,12 +55,12 @@ describe("the rounds of renewals", () => {
 		assert.match(renewals()[0] ?? "", /kept/);
 	});
 
-	for (const [name, isActive, want] of [["hold back an event loop that backs up the thread", true, 0], ["do not hold back an event loop that renews alone", false, 1]] as const) {
+	for (const [name, isMakingProgress, want] of [["hold back an event loop that backs up the thread", true, 0], ["do not hold back an event loop whose thread runs but renews nothing", false, 1]] as const) {
 		it(name, async () => {
 			const world = new World();
 			const requests: string[] = [];
 			const platform = { ...world.platform(grantingAll(requests)), paceRenewal: () => undefined };
-			const dd = new SimClient(platform, {}, undefined, () => ({ id: 0, isActive, update: () => undefined, takeNews: () => [], end: () => undefined }));
+			const dd = new SimClient(platform, {}, undefined, () => ({ id: 0, isActive: true, isMakingProgress: () => isMakingProgress, update: () => undefined, takeNews: () => [], end: () => undefined }));
 			await world.run(dd.lock("a"));
 
 			await world.run(world.sleep(16_000));

@@ -9,6 +9,11 @@
 // long queue would spend all its time on renewals that come too late, and every lease would become
 // as late.
 //
+// The application's event loop uses rounds only while the renewal thread is making progress. If the
+// thread cannot run or cannot connect, the loop renews alone, and the application's own code sets
+// the length of its turns. With turns of half a second, rounds would allow only 64 renewals a
+// second, although the process has time for more.
+//
 // A round never waits for a response, so a slow or hung server delays no renewal.
 import type { PacedRenewal } from "../platform.js";
 import { nextTurn } from "./event-loop.js";

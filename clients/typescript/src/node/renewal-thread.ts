@@ -43,6 +43,9 @@ const RESTART_DELAY = 60_000;
 const DELAY_SHARE = 1 / 30;
 const MAX_DELAY = 1_000;
 
+/** The thread is making progress if it has reported this many renewals in the last second. */
+const MIN_RENEWAL_RATE = 200;
+
 /** The credentials of a client, apart from its API key. */
 interface Credentials {
 	readonly secure: () => Secure;
@@ -119,6 +122,10 @@ class ThreadLease implements Delegation {
 		return thread !== undefined;
 	}
 
+	isMakingProgress(): boolean {
+		return thread?.isMakingProgress() ?? false;
+	}
+
 	update(): void {
 		if (isSuspended) return;
 
@@ -154,6 +161,8 @@ class RenewalThread {
 	readonly #port: threads.MessagePort;
 	readonly #unread = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
 	#writer: BatchWriter | undefined;
+	/** When the thread's latest renewals were reported, oldest first. */
+	readonly #renewalTimes = new Array<number>(MIN_RENEWAL_RATE).fill(-Infinity);
 
 	/** The clients whose settings the thread has, until they are garbage collected. */
 	readonly #clientIds = new WeakMap<DelegatingClient, number>();
@@ -247,8 +256,18 @@ class RenewalThread {
 		}
 	}
 
+	isMakingProgress(): boolean {
+		this.receiveAll();
+		const [oldest = -Infinity] = this.#renewalTimes;
+		return performance.now() - oldest < 1_000;
+	}
+
 	#receive(message: FromThread): void {
 		if ("news" in message) {
+			if (message.news.kind === "renewed") {
+				this.#renewalTimes.shift();
+				this.#renewalTimes.push(performance.now());
+			}
 			leases.get(message.lease)?.addNews(message.news);
 		} else {
 			const client = this.#clients.get(message.client)?.deref();
