@@ -58,7 +58,7 @@ export interface DelegatedLease {
 /** One lease in the renewal thread. */
 export interface Delegation {
 	readonly id: number;
-	/** Whether a thread is running. That does not show that it can reach the servers. */
+	/** Whether a thread is running, unless all of its renewals have failed. */
 	readonly isActive: boolean;
 	/** Whether the thread has recently renewed many leases, of any client. */
 	isMakingProgress(): boolean;

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 
+import type { DelegatedLease, News } from "../src/delegation.js";
 import { nodePlatform } from "../src/node/platform.js";
 import { ROUND_SIZE } from "../src/node/renewal-rounds.js";
 import { grantingAll, SimClient, World } from "./world.js";
@@ -68,4 +69,27 @@ describe("the rounds of renewals", () => {
 			assert.equal(requests.filter((request) => request.endsWith("/renew")).length, want);
 		});
 	}
+});
+
+describe("an event loop whose thread cannot connect", () => {
+	it("renews after a third of the TTL, instead of half", async () => {
+		const world = new World();
+		const requests: string[] = [];
+		const news: News[] = [];
+		const delegation = { id: 0, isActive: true, isMakingProgress: () => false, update: () => undefined, takeNews: () => news.splice(0), end: () => undefined };
+		let lease: DelegatedLease | undefined;
+		const dd = new SimClient(world.platform(grantingAll(requests)), {}, undefined, (_, delegated) => {
+			lease = delegated;
+			return delegation;
+		});
+		await world.run(dd.lock("a"));
+		await world.run(world.sleep(10_100)); // just after a periodic check of the clock
+
+		delegation.isActive = false;
+		news.push({ kind: "failed", why: "connection refused" });
+		lease?.onNews();
+		await world.run(world.sleep(300));
+
+		assert.equal(requests.filter((request) => request.endsWith("/renew")).length, 1);
+	});
 });

@@ -7,6 +7,7 @@
 // 2. It gets a lease before the caller does, because the caller's next statement may block.
 // 3. It renews after a third of the TTL. The event loop renews any lease that reaches half of its
 //    TTL, because the thread may be starved, or lack a route that a patch to `http` provides.
+//    If all of the thread's renewals have failed so far, the event loop renews after a third too.
 // 4. Every read of a lease's state first takes the thread's news, without a turn of the event loop.
 //    Callbacks, acquires, releases and reports stay in the event loop.
 // 5. If no thread can run, the event loop renews alone, and the client warns once.
@@ -119,7 +120,7 @@ class ThreadLease implements Delegation {
 	}
 
 	get isActive(): boolean {
-		return thread !== undefined;
+		return thread !== undefined && !thread.hasOnlyFailed;
 	}
 
 	isMakingProgress(): boolean {
@@ -163,6 +164,8 @@ class RenewalThread {
 	#writer: BatchWriter | undefined;
 	/** When the thread's latest renewals were reported, oldest first. */
 	readonly #renewalTimes = new Array<number>(MIN_RENEWAL_RATE).fill(-Infinity);
+	/** Whether all of its renewals have failed, or `undefined` before the first result. */
+	hasOnlyFailed: boolean | undefined;
 
 	/** The clients whose settings the thread has, until they are garbage collected. */
 	readonly #clientIds = new WeakMap<DelegatingClient, number>();
@@ -264,15 +267,21 @@ class RenewalThread {
 
 	#receive(message: FromThread): void {
 		if ("news" in message) {
-			if (message.news.kind === "renewed") {
-				this.#renewalTimes.shift();
-				this.#renewalTimes.push(performance.now());
-			}
+			this.#record(message.news);
 			leases.get(message.lease)?.addNews(message.news);
 		} else {
 			const client = this.#clients.get(message.client)?.deref();
 			void Promise.resolve().then(() => client?.debug(message.debug));
 		}
+	}
+
+	#record({ kind }: News): void {
+		if (kind === "failed") this.hasOnlyFailed ??= true;
+		if (kind !== "renewed") return;
+
+		this.hasOnlyFailed = false;
+		this.#renewalTimes.shift();
+		this.#renewalTimes.push(performance.now());
 	}
 
 	#onEnd(why: unknown): void {
