@@ -16,7 +16,7 @@ from typing import Any, Callable
 from unittest import mock
 
 from doubledutch import LeaseLost, aio
-from doubledutch.aio import renewal_thread
+from doubledutch.aio import renewal_thread, renewer
 from doubledutch.aio.renewer import Renewer
 
 from .common import TIMEOUT, FakeCase, eventually, fast_renewals, has, run_script
@@ -69,6 +69,26 @@ class RenewalCase(FakeCase):
             return [thread for thread in set(threading.enumerate()) - self.threads_before if thread.name == "doubledutch-renewer"]
 
         eventually("the renewal thread ends", lambda: not renewers())
+
+
+class ReleaseTest(RenewalCase):
+    def test_renewal_in_flight_outlasts_the_release(self) -> None:
+        server = self.serve(lambda received: HANG if received.path == "/v1/locks/a/renew" else grant(received))
+        dd = aio.Client(server.url, ttl=TTL, try_timeout=TIMEOUT)
+
+        async def main() -> None:
+            async with dd.lock("other"):
+                async with dd.lock("a") as lease:
+                    await until(lambda: any(renewal.path == "/v1/locks/a/renew" for renewal in renewals(server)))
+                    task = lease._renewer._task_in_thread
+
+                # A cancellation would need only a few iterations of the thread's loop.
+                for _ in range(10):
+                    await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(asyncio.sleep(0), task.get_loop()))
+                self.assertFalse(task.done())
+
+        with mock.patch.object(renewer, "LAST_RENEWAL_GRACE", TIMEOUT):
+            self.run_fast(main())
 
 
 class BlockedLoopTest(RenewalCase):
