@@ -159,6 +159,7 @@ func TestListenerAcceptsInRounds(t *testing.T) {
 				for range test.want {
 					_, _ = ln.Accept()
 					got = append(got, time.Since(start).Milliseconds())
+					time.Sleep(time.Microsecond) // so that no pause ends at the very moment when a round starts
 				}
 				if !slices.Equal(got, test.want) {
 					t.Errorf("connections were accepted after %v ms, want %v", got, test.want)
