@@ -20,6 +20,8 @@ export interface RenewalOptions {
 	readonly fields?: object;
 	/** Receives the reason for each failed attempt. */
 	readonly onFailure?: (why: string) => void;
+	/** Lets the attempts in flight finish after `signal` has aborted, and ignores their responses. */
+	readonly lingers?: boolean;
 }
 
 /** Sends a renewal for a lease, session or task claim. */
@@ -28,7 +30,7 @@ export function renewal(
 	subject: Subject,
 	options: RenewalOptions,
 ): Promise<Result> {
-	const { uselessAfter, signal, fields, onFailure } = options;
+	const { uselessAfter, signal, fields, onFailure, lingers = false } = options;
 	const retryTimeout = Math.max(uselessAfter - caller.platform.now(), 0);
 
 	return call(
@@ -42,6 +44,7 @@ export function renewal(
 			authRetryTimeout: retryTimeout,
 			lane: "renewal",
 			needsLease: true,
+			lingers,
 			accept: (response) => response.number("expires_in") > 0,
 			...(onFailure && { onFailure }),
 		},

@@ -1,7 +1,10 @@
 // Tests the renewal thread, in programs that block their event loop until the test resumes them.
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
 import { copyFileSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { createServer, type ServerResponse } from "node:http";
+import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -37,7 +40,7 @@ class Program {
 	/** Resolves when the process has ended. */
 	readonly stderr: Promise<string>;
 
-	constructor(server: Server, body: string, env: NodeJS.ProcessEnv = {}) {
+	constructor(server: Pick<Server, "url">, body: string, env: NodeJS.ProcessEnv = {}) {
 		this.#child = spawn(process.execPath, ["--eval", `${PRELUDE} (async () => { ${body} })();`], {
 			env: { DOUBLEDUTCH_SERVER: server.url, ...env },
 			timeout: 2 * TIMEOUT,
@@ -128,6 +131,43 @@ describe("the renewal thread", { ...needsServer, concurrency: 4 }, () => {
 
 		assert.equal((await dd.get("kept")).held, true);
 		program.resume();
+	});
+
+	it("keeps the connection of a renewal that is in flight at its lease's release", async (t) => {
+		const inFlight: ServerResponse[] = [];
+		let otherRenewals = 0;
+		const server = createServer((request, response) => {
+			void text(request).then((body) => {
+				if (request.url === "/v1/locks/released/renew") {
+					if (inFlight.push(response) === 1) program.resume();
+					return;
+				}
+				if (request.url === "/v1/locks/other/renew") otherRenewals++;
+				const { key } = JSON.parse(body || "{}") as { key?: string };
+				response.end(JSON.stringify({ key, token: 1, ttl: TTL / 1000, expires_in: TTL / 1000, released: true, cluster_id: "c" }));
+			});
+		});
+		t.after(() => server.close().closeAllConnections());
+		await once(server.listen(0, "127.0.0.1"), "listening");
+
+		const program = new Program({ url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }, `
+			const dd = new Client();
+			const [released, other] = [await dd.lock("released", { ttl }), await dd.lock("other", { ttl })];
+			block();
+			await released.release();
+			block();
+			say([released.signal.reason.code, other.held]);
+			await other.release();`);
+		await program.says("blocking");
+		await program.says("blocking");
+
+		// The thread learns of a release before its next renewal.
+		await eventually("the other lease is renewed twice", () => otherRenewals >= 2);
+		assert.deepEqual(inFlight.map((response) => response.destroyed), [false]);
+
+		program.resume();
+		await program.says(["lease_released", true]);
+		assert.equal(await program.stderr, "");
 	});
 
 	it("renews a claim that was lost in an outage, for as long as its function runs", async () => {
