@@ -14,6 +14,11 @@ import (
 type pipeProbe struct {
 	reader, writer *os.File
 	rawReader      syscall.RawConn
+
+	// These are fields so that Wait does not allocate.
+	message [1]byte
+	sent    int
+	onReady func(fd uintptr) (done bool) // sendOnce
 }
 
 // NewPipeProbe returns a probe that takes two file descriptors. It fails where pipes do not use the
@@ -25,6 +30,7 @@ func NewPipeProbe() (CPUProbe, error) {
 	}
 
 	probe := &pipeProbe{reader: reader, writer: writer}
+	probe.onReady = probe.sendOnce
 	probe.rawReader, err = reader.SyscallConn()
 	// Only a file that uses the poller accepts a deadline.
 	if err := errors.Join(err, reader.SetDeadline(time.Time{})); err != nil {
@@ -36,21 +42,21 @@ func NewPipeProbe() (CPUProbe, error) {
 
 // Wait implements CPUProbe. It ignores errors, which mean that the probe has been closed.
 func (p *pipeProbe) Wait() {
-	var message [1]byte
-	sent := 0
-
-	// An ordinary read would find the byte at once. When the callback returns false, this one waits
-	// for the poller, and then calls it again.
-	_ = p.rawReader.Read(func(uintptr) (done bool) {
-		if sent > 0 {
-			return true
-		}
-		sent, _ = p.writer.Write(message[:])
-		return sent == 0
-	})
-	_, _ = p.reader.Read(message[:sent])
+	p.sent = 0
+	_ = p.rawReader.Read(p.onReady)
+	_, _ = p.reader.Read(p.message[:p.sent])
 
 	runtime.Gosched() // the poller may have woken other goroutines together with this one
+}
+
+// sendOnce is the callback of a raw read. An ordinary read would find the byte at once. When the
+// callback returns false, a raw read waits for the poller, and then calls it again.
+func (p *pipeProbe) sendOnce(uintptr) (done bool) {
+	if p.sent > 0 {
+		return true
+	}
+	p.sent, _ = p.writer.Write(p.message[:])
+	return p.sent == 0
 }
 
 // Close implements CPUProbe.
