@@ -39,6 +39,15 @@ func stallInput(srv *server.Server, stall time.Duration) {
 	srv.Input().Start(probe, func() bool { return false })
 }
 
+// requireFastPath skips a test on platforms where net/http serves every connection. There, the bytes
+// of a request wait in the queue before the server knows what it is.
+func requireFastPath(t *testing.T) {
+	t.Helper()
+	if !netutil.SeesHangups {
+		t.Skip("this platform has no fast path")
+	}
+}
+
 func TestWhichRequestsWaitInTheInputQueue(t *testing.T) {
 	const key = "0123456789abcdef0123456789abcdef"
 	const body = `{"key":"` + key + `"}`
@@ -56,6 +65,9 @@ func TestWhichRequestsWaitInTheInputQueue(t *testing.T) {
 		"a renewal over HTTP/2": {true, "POST", "/v1/locks/held/renew", body, 200, true},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if !test.waits {
+				requireFastPath(t)
+			}
 			synctest.Test(t, func(t *testing.T) {
 				srv, _, _ := servertest.StartTLS(t)
 				srv.UseTLS(test.h2)
@@ -148,6 +160,7 @@ func TestBusyServerSkipsAbandonedAcquires(t *testing.T) {
 }
 
 func TestShutdownServesTheWaitingInput(t *testing.T) {
+	requireFastPath(t) // net/http drops a request that it reads after a shutdown has begun
 	synctest.Test(t, func(t *testing.T) {
 		srv, _, _ := servertest.StartTLS(t)
 		srv.UseTLS(false)
@@ -164,6 +177,7 @@ func TestShutdownServesTheWaitingInput(t *testing.T) {
 }
 
 func TestWaitingInputMakesTheServerBusy(t *testing.T) {
+	requireFastPath(t)
 	synctest.Test(t, func(t *testing.T) {
 		srv, _, _ := servertest.StartTLS(t)
 		srv.UseTLS(false)
