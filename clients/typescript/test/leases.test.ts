@@ -108,6 +108,22 @@ describe("the end of a lease", () => {
 		assert.equal((lease.signal.reason as { code: string }).code, "lease_released");
 	});
 
+	it("a failed renewal after a rejected handover is a loss", async () => {
+		const world = new World();
+		const server = perfect(new SimServer(world));
+		const network: Network = async (request, signal) => {
+			if (request.url.endsWith("/handover")) return replyOf(problem(409, "no_successor"));
+			if (request.url.endsWith("/renew")) return replyOf(problem(409, "broken"));
+			return server(request, signal);
+		};
+		const dd = new SimClient(world.platform(network));
+		const lease = await world.run(dd.lock("db"));
+		await assert.rejects(world.run(lease.handOver("nobody")), { code: "no_successor" });
+
+		await world.run(world.sleep(15_000)); // after the first renewal, and long before the expiry
+		assert.equal((lease.signal.reason as { code: string } | undefined)?.code, "broken");
+	});
+
 	it("close ends leases on the client but does not release them", async () => {
 		const world = new World();
 		const server = new SimServer(world);
