@@ -112,11 +112,12 @@ func TestFollowerThatCannotKeepUpStaysUnready(t *testing.T) {
 }
 
 // Each node checks its disk twice a second, so the leader can notice the slowdown first. The
-// scenario is repeated with the first slow write at different times between two checks.
+// scenario is repeated with the first slow write at different times between two checks. The clocks do
+// not drift, because a write would have to wait for the entry that corrects the wall clock.
 func TestLeaderStaysWhenAllDisksSlowDownTogether(t *testing.T) {
 	const latency = 1500 * time.Millisecond
 	for offset := time.Duration(0); offset < 500*time.Millisecond; offset += 125 * time.Millisecond {
-		runTrio(t, func(c trio) {
+		runTrioWith(t, func(o *options) { o.drift = 0 }, func(c trio) {
 			time.Sleep(offset)
 			setLatency(latency, c.machines...)
 			for range 5 {
