@@ -112,16 +112,20 @@ func TestFollowerThatCannotKeepUpStaysUnready(t *testing.T) {
 }
 
 // Each node checks its disk twice a second, so the leader can notice the slowdown first. The
-// scenario is repeated with the first slow write at different times between two checks. The clocks do
-// not drift, because a write would have to wait for the entry that corrects the wall clock.
+// scenario is repeated with the first slow write at different times between two checks.
 func TestLeaderStaysWhenAllDisksSlowDownTogether(t *testing.T) {
 	const latency = 1500 * time.Millisecond
 	for offset := time.Duration(0); offset < 500*time.Millisecond; offset += 125 * time.Millisecond {
-		runTrioWith(t, func(o *options) { o.drift = 0 }, func(c trio) {
+		runTrio(t, func(c trio) {
 			time.Sleep(offset)
 			setLatency(latency, c.machines...)
+			start, first := time.Now(), c.oracle.lastIndex()
 			for range 5 {
-				c.expectWriteWithin(latency + 100*time.Millisecond)
+				c.expectWriteWithin(2*latency + 100*time.Millisecond) // it can follow a wall clock reading
+			}
+			entries := time.Duration(c.oracle.lastIndex() - first)
+			if each := time.Since(start) / entries; each > latency+100*time.Millisecond {
+				c.violated("L2", "each entry has taken %v, although a sync takes %v", each, latency)
 			}
 			c.expectNoElection()
 		})
