@@ -12,8 +12,8 @@ import (
 
 // APIKeyFlags are the two ways to pass an API key.
 type APIKeyFlags struct {
-	APIKey     Secret `name:"api-key" placeholder:"KEY" help:"API key or access token. Other users of this host can see command lines, so prefer ${env} or --api-key-file."`
-	APIKeyFile string `name:"api-key-file" type:"file-name" placeholder:"FILE" help:"File that contains the API key or access token."`
+	APIKey     Secret `name:"api-key" placeholder:"KEY" help:"API key, or a client's access token. Other users of this host can see command lines, so prefer ${env} or --api-key-file."`
+	APIKeyFile string `name:"api-key-file" type:"file-name" placeholder:"FILE" help:"File that contains the API key, or a client's access token."`
 }
 
 // LoadAPIKey returns the API key, or "" if none is set.
