@@ -96,6 +96,50 @@ func TestLeaderRejectsDelayedCopyOfAForwardedWaiter(t *testing.T) {
 	})
 }
 
+// A node can be elected while it is starting, when its waiters do not get events yet.
+func TestStartingLeaderKeepsNoForwardedWaiter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var n Node
+		listen := func(hooks node.Hooks) (node.Transport, error) {
+			n.Hooks = hooks
+			return NewNetwork().Listen("addr1")(hooks)
+		}
+		n.Node = node.New(node.Config{
+			Cluster: &node.Cluster{Name: "n1", Members: map[string]string{"n1": "addr1"}, Listen: listen},
+		})
+
+		forwardWholeWait := func(*locktable.AccessTokens) error {
+			n.Components = n.Node.Components()
+			waiter := AcquireCmd("db", "b", time.Minute)
+			waiter.RequestId = 7
+			forward := &command.Forward{Commands: []*command.Command{
+				command.FromAcquire(AcquireCmd("db", "a", 0)),
+				command.FromAcquire(waiter),
+				command.FromRelease(&command.Release{Name: "db", Key: Key("a")}),
+			}}
+			resp := n.Handle(t, n.Cluster.Self(), &command.PeerRequest{
+				Term: n.Engine.Term(),
+				Op:   &command.PeerRequest_Forward{Forward: forward},
+			})
+			outcomes := resp.GetForwarded().GetOutcomes()
+			if len(outcomes) != 3 || locktable.Code(outcomes[1].GetCode()) != locktable.Waiting {
+				t.Errorf("the second acquire did not wait: %v", resp)
+			}
+			return nil
+		}
+		if err := n.Open(t.Context(), forwardWholeWait); err != nil {
+			t.Fatal(err)
+		}
+
+		if count := n.Waiters.RemoteCount(); count != 0 {
+			t.Errorf("%d forwarded waiters are still tracked after their grant", count)
+		}
+		if err := n.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 // Raft goes on applying entries while the engine shuts down, and one of them may end a wait.
 func TestWaitThatEndsDuringShutdownDoesNotCrashTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
