@@ -86,7 +86,9 @@ func TestFrozenServerIsRestarted(t *testing.T) {
 	n.helm(t, "--set podServices=true")
 	n.awaitMembers(t, 3)
 	n.sh(t, `kubectl debug doubledutch-2 --profile restricted --image %s -- /app/freeze`, appImage)
-	n.await(t, "1", `kubectl get pod doubledutch-2 -o jsonpath='{.status.containerStatuses[0].restartCount}'`)
+	const livenessLimit = 5 * time.Minute // the chart's 30 failures, 10 seconds apart
+	n.awaitWithin(t, livenessLimit+patience, "1",
+		`kubectl get pod doubledutch-2 -o jsonpath='{.status.containerStatuses[0].restartCount}'`)
 	n.awaitMembers(t, 3)
 }
 

@@ -62,7 +62,13 @@ func (n *namespace) sh(t *testing.T, format string, args ...any) string {
 // await repeats a script until it succeeds and its output contains want.
 func (n *namespace) await(t *testing.T, want, format string, args ...any) {
 	t.Helper()
-	err := harness.Poll(patience, 2*time.Second, func() error {
+	n.awaitWithin(t, patience, want, format, args...)
+}
+
+// awaitWithin is like await, with another timeout.
+func (n *namespace) awaitWithin(t *testing.T, timeout time.Duration, want, format string, args ...any) {
+	t.Helper()
+	err := harness.Poll(timeout, 2*time.Second, func() error {
 		out, err := n.try(format, args...)
 		if err != nil || !strings.Contains(out, want) {
 			return fmt.Errorf("%s\nprints %q, want %q (error: %v)", fmt.Sprintf(format, args...), out, want, err)
