@@ -1,5 +1,6 @@
 package io.github.doubledutch;
 
+import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -11,6 +12,7 @@ import java.nio.file.Path;
 import java.security.KeyStore;
 import java.util.Base64;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import javax.net.ssl.TrustManagerFactory;
@@ -48,7 +50,7 @@ class TlsTest {
 			assertTrue(errorMessage(variables, UnavailableException.class).contains("cannot trust the certificate of " + url));
 			variables.put("DOUBLEDUTCH_CA_CERT", certificate.toString());
 			assertTrue(errorMessage(variables, RefusedException.class).contains("set DOUBLEDUTCH_API_KEY"));
-			assertAuthErrorsLeaveNoThreads(variables);
+			assertAuthErrorsLeaveNoThreads(url, certificate);
 			variables.put("DOUBLEDUTCH_API_KEY", "s3cret");
 			DoubleDutch.builder().environment(variables).build().lock("secure").close();
 			assertCaFileIsReloaded(variables, certificate);
@@ -63,12 +65,29 @@ class TlsTest {
 		}
 	}
 
-	private static void assertAuthErrorsLeaveNoThreads(Map<String, String> variables) throws InterruptedException {
-		DoubleDutch dd = DoubleDutch.builder().environment(variables).build();
-		Set<Thread> before = Thread.getAllStackTraces().keySet();
-		for (int i = 0; i < 10; i++) assertThrows(RefusedException.class, () -> dd.show("secure"));
-		SharedServer.await("the HTTP clients' threads have ended", () -> Thread.getAllStackTraces().keySet().stream()
-				.noneMatch(thread -> thread.getName().startsWith("HttpClient") && !before.contains(thread)));
+	/** Makes requests without the API key, and fails unless their HTTP clients' threads end. */
+	static final class AuthErrors {
+		private AuthErrors() {}
+
+		public static void main(String[] arguments) throws InterruptedException {
+			Map<String, String> variables = Map.of("DOUBLEDUTCH_SERVER", arguments[0], "DOUBLEDUTCH_CA_CERT", arguments[1]);
+			DoubleDutch dd = DoubleDutch.builder().environment(variables).build();
+			for (int i = 0; i < 10; i++) assertThrows(RefusedException.class, () -> dd.show("secure"));
+			SharedServer.await("the HTTP clients' threads have ended", () -> Thread.getAllStackTraces().keySet().stream()
+					.noneMatch(thread -> thread.getName().startsWith("HttpClient")));
+		}
+	}
+
+	/**
+	 * This needs a JVM of its own. In the shared one, the client of an earlier test can start an HTTP
+	 * client at any time, for example for a lease's first renewal. The child collects no garbage,
+	 * because a collection would also end the threads of a client that was never closed.
+	 */
+	private static void assertAuthErrorsLeaveNoThreads(String url, Path certificate) throws Exception {
+		List<String> noCollector = List.of("-XX:+UnlockExperimentalVMOptions", "-XX:+UseEpsilonGC", "-Xlog:disable");
+		ProcessBuilder command = ChildJvm.command(noCollector, AuthErrors.class, url, certificate.toString());
+		command.environment().remove("JAVA_TOOL_OPTIONS"); // it may select another collector
+		assertEquals(0, command.start().waitFor());
 	}
 
 	private void assertCaFileIsReloaded(Map<String, String> original, Path certificate) throws Exception {
