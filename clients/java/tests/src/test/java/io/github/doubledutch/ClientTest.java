@@ -129,6 +129,10 @@ class ClientTest extends SharedServer {
 		assertTrue(dd.release(key));
 		assertFalse(dd.show("deploy").held());
 		assertFalse(dd.release(key));
+
+		// Or their renewals would outlast the server, and could reach a later test at its port.
+		first.markReleased();
+		copy.markReleased();
 	}
 
 	@Test

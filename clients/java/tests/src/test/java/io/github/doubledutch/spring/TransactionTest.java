@@ -94,7 +94,7 @@ class TransactionTest extends SharedServer {
 
 			assertTrue(message.contains("begin the transaction inside") && message.contains("allowInTransaction()"), message);
 			assertFalse(dd.show("x").held() || dd.asLock("x").isHeldByCurrentThread());
-		}));
+		})).onClose(session::close);
 	}
 
 	@TestFactory
