@@ -130,7 +130,7 @@ class ClientTest extends SharedServer {
 		assertFalse(dd.show("deploy").held());
 		assertFalse(dd.release(key));
 
-		// Or their renewals would outlast the server, and could reach a later test at its port.
+		// Stop their renewals, which could reach a later test that reuses the server's port.
 		first.markReleased();
 		copy.markReleased();
 	}
