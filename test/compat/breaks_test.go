@@ -21,46 +21,7 @@ type deliberateBreak struct {
 	step    string // the bold words with which the step starts in the changelog
 }
 
-// The steps that explain several entries.
-const (
-	stepBreakOwner = "Scripts that pass `break --owner`"
-	stepClockReset = "Scripts that reset the cluster's wall clock"
-	stepPatience   = "Programs that use the name `patience`"
-)
-
-var deliberateBreaks = []deliberateBreak{
-	{
-		"TestCLIKeepsCommandsFlagsAndDefaults",
-		`^((acquire|task claim) --(reason|value)|elect --(metadata|reason)|run --value) `,
-		"Scripts and configuration files must use each command's own name for the metadata flag",
-	},
-	{"TestCLIKeepsCommandsFlagsAndDefaults", `^break --owner `, stepBreakOwner},
-	{"TestCLIKeepsCommandsFlagsAndDefaults", `--interface accepts seed$`, "Scripts that pass `bench --interface seed`"},
-	{"TestCLIKeepsCommandsFlagsAndDefaults", `^serve --max-(connections|locks|task-memory) .*default`, "Servers that do not set `--max-task-memory`"},
-
-	{"TestOpenAPIKeepsBounds", `^GET /getLock/\S+ response [45]`, "Scripts that read the error messages of `/getLock`"},
-	{"TestOpenAPIKeepsOperationsAndFields", `^POST /v1/cluster/calendar`, stepClockReset},
-	{"TestMetricsKeepNamesTypesAndLabels", `route="POST /v1/cluster/calendar"`, stepClockReset},
-
-	{"TestGoModulesHaveNoIncompatibleChanges/client", `^\./values\.(Duration|Names|Path): removed`, "Go programs that import `client/values`"},
-	{"TestGoModulesHaveNoIncompatibleChanges/client", `^WithPatience: removed`, stepPatience},
-	{"TestGoModulesHaveNoIncompatibleChanges/client", `^WithAdaptiveThrottling: removed`, "Go programs that call `WithAdaptiveThrottling`"},
-	{"TestPythonClientKeepsItsPublicAPI", ` patience=`, stepPatience},
-	{"TestTypeScriptClientKeepsItsPublicAPI", `\.patience `, stepPatience},
-	{"TestJavaClientKeepsPublicTypesAndMembers", ` patience\(`, stepPatience},
-
-	// These examples print the fencing tokens 1 and 2.
-	{
-		"TestPreviousManualRunsOnTheCurrentBuild/shell-Go-Python",
-		`troubleshooting.md/line_(35|89)$|^TestQuickStartTerminalsTakeTurns$`,
-		"Applications that store fencing tokens in 32 bits",
-	},
-	{
-		"TestPreviousManualRunsOnTheCurrentBuild/shell-Go-Python",
-		`troubleshooting.md/line_116$|^TestTranscripts/stuck_lock.sh$`,
-		stepBreakOwner,
-	},
-}
+var deliberateBreaks []deliberateBreak
 
 func TestEachBreakHasAnUpgradeStep(t *testing.T) {
 	changelog, err := os.ReadFile(filepath.Join(current.root, "CHANGELOG.md"))
