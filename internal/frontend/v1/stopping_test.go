@@ -70,6 +70,31 @@ func TestForceReleaseWaitsForTheHolder(t *testing.T) {
 	}
 }
 
+func TestRejectedRenewalSaysWhetherTheLeaseIsStopping(t *testing.T) {
+	for _, tc := range []struct{ name, acquire, stop, renew string }{
+		{"lock", "/v1/locks/a", stopA, "/v1/locks/a/renew"},
+		{"lock key", "/v1/locks/a", stopA, "/v1/holds/renew"},
+		{"task", "/v1/tasks/a", "/v1/tasks/a?token=1", "/v1/tasks/a/renew"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				srv := servertest.Start(t)
+				body := `{"key":"` + key(1) + `"}`
+				srv.OK("POST", tc.acquire, body)
+
+				srv.Want(202, "*", "DELETE", tc.stop, "")
+				wantFields(t, srv.Want(409, "*", "POST", tc.renew, body).JSON(t), "stopping=true")
+
+				srv.Want(200, "*", "DELETE", tc.stop+"&now=true", "")
+				srv.OK("POST", tc.acquire, "")
+				if problem := srv.Want(409, "*", "POST", tc.renew, body).JSON(t); problem["stopping"] != nil {
+					t.Errorf("another client has the lease, but the error is %v", problem)
+				}
+			})
+		})
+	}
+}
+
 func TestForceReleaseOfSeveralHoldersNeedsAFencingToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv := servertest.Start(t)
