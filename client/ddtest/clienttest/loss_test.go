@@ -40,7 +40,7 @@ func TestFunctionThatOutlastsAnOutageHoldsOffItsRetry(t *testing.T) {
 			time.Sleep(2 * time.Minute)
 			wantStatus(t, c, "job", client.TaskRunning)
 			wantErr(t, claim.Err(), client.ErrLost)
-			return "finished", nil
+			return "finished", claim.Complete(ctx, "finished")
 		})
 
 		if err != nil || !done.Mine {

@@ -43,7 +43,9 @@ func TestRetriesOfAReportEnd(t *testing.T) {
 		"failure":                     {errBoom, never, nil, client.DefaultTTL},
 		"explicit retry timeout":      {nil, never, []client.Option{client.WithRetryTimeout(time.Minute)}, time.Minute},
 		"unlimited retry timeout":     {nil, never, []client.Option{client.WithRetryTimeout(-1)}, 10 * time.Minute},
-		"cancelled before the report": {nil, 0, nil, time.Second},
+		"cancelled before a success":  {nil, 0, nil, client.DefaultTTL},
+		"cancelled before a failure":  {errBoom, 0, nil, time.Second},
+		"cancelled, with a timeout":   {nil, 0, []client.Option{client.WithRetryTimeout(5 * time.Second)}, 5 * time.Second},
 		"cancelled in the usual time": {nil, time.Second, nil, client.DefaultTTL},
 		"cancelled after that time":   {nil, 2 * time.Minute, nil, 2 * time.Minute},
 	} {
