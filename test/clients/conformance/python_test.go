@@ -18,6 +18,6 @@ func init() {
 		} else {
 			exempt["readiness/close aborts"] = "the probe's daemon thread ends with its timeout"
 		}
-		register(driver{name: "python-" + variant, reusableAfterClose: true, multiLocksByKey: true, actsAsApplication: true, start: start, exempt: exempt})
+		register(driver{name: "python-" + variant, reusableAfterClose: true, actsAsApplication: true, start: start, exempt: exempt})
 	}
 }

@@ -52,23 +52,37 @@
 
 - name: renewal by the first name
   forms: [names, any]
-  multi_locks: by_name
-  idle: true
-  timed: true
-  steps:
-    - {op: acquire, lock: $a, ttl: 9, lease: l}
-    - {op: responded, method: POST, path: /renew, status: 200}
-    - {op: release, lease: l}
-    - {op: requests, want: {sent: [POST /v1/locks, POST /v1/locks/$a/renew, DELETE /v1/locks/$a]}}
-
-# No path has a name, so these leases work behind a proxy that decodes %2F.
-- name: renewal by the lock key
-  forms: [names, any]
-  multi_locks: by_key
   idle: true
   timed: true
   steps:
     - {op: acquire, lock: $gpu/0, ttl: 9, lease: l}
     - {op: responded, method: POST, path: /renew, status: 200}
     - {op: release, lease: l}
-    - {op: requests, want: {sent: [POST /v1/locks, POST /v1/holds/renew, DELETE /v1/holds]}}
+    - {op: requests, want: {sent: [POST /v1/locks, POST /v1/locks/$gpu/0/renew, DELETE /v1/locks/$gpu/0]}}
+
+- name: renewal of a pool by the granted name
+  idle: true
+  timed: true
+  steps:
+    - {op: rival, name: $a}
+    - {op: acquire, any: [$a, $b], ttl: 9, lease: l}
+    - {op: responded, method: POST, path: /renew, status: 200}
+    - {op: release, lease: l}
+    - {op: requests, want: {sent: [POST /v1/locks, POST /v1/locks/$b/renew, DELETE /v1/locks/$b]}}
+
+- name: multi-lock in a session
+  steps:
+    - {op: open_session, session: s, ttl: 3600}
+    - {op: acquire, session: s, names: [$a, $b], lease: l}
+    - {op: release, lease: l}
+    - {op: state, name: $b, want: {held: false}}
+    - {op: end_session, session: s}
+    - {op: requests, want: {sent: [POST /v1/sessions, POST /v1/locks, DELETE /v1/locks/$a, DELETE /v1/sessions/ID]}}
+
+- name: force-release of a lock that the route does not name
+  steps:
+    - {op: acquire, names: [$a, $b], ttl: 3600, lease: l}
+    - {op: break, name: $b}
+    - {op: release, lease: l, want: lost}
+    - {op: state, name: $b, want: {held: false}}
+    - {op: requests, want: {sent: [POST /v1/locks, DELETE /v1/locks/$a]}}

@@ -7,14 +7,14 @@ import java.net.http.HttpRequest.BodyPublishers;
 import java.net.http.HttpResponse.BodyHandlers;
 
 /** Sends HTTP requests that bypass the client under test. */
-final class RawHttp {
+public final class RawHttp {
 	private RawHttp() {}
 
 	static String get(String url) {
 		return send(HttpRequest.newBuilder(URI.create(url)));
 	}
 
-	static String post(String url, String body) {
+	public static String post(String url, String body) {
 		return send(HttpRequest.newBuilder(URI.create(url)).header("Content-Type", "application/json")
 				.POST(BodyPublishers.ofString(body)));
 	}
