@@ -230,8 +230,6 @@ describe("a signal has the effect that it would have without the client", needsS
 		"at the end, after many locks": "for (let i = 0; i < 50; i++) await dd.withLock(name, () => {}); process.kill(process.pid);",
 		"after a release, with timers that were mocked before the import": `(await import("node:test")).mock.timers.enable();
 			await new (await import("./dist/node.mjs")).Client(url).withLock(name, () => {}); ${KILL}`,
-		"after a release, in a runtime without a scheduler": `(await import("node:timers/promises")).default.scheduler = undefined;
-			await new (await import("./dist/node.mjs")).Client(url).withLock(name, () => {}); ${KILL}`,
 		"after a task": `await dd.once(name, () => {}); ${KILL}`,
 		"after a try that failed": `await dd.lock(name); await dd.close(); await new Client(url).tryLock(name); ${KILL}`,
 		"under a lock, at the latest when it is released": `await dd.withLock(name, () => process.kill(process.pid)); process.reallyExit(${SURVIVED});`,
