@@ -1,6 +1,8 @@
 package server_test
 
 import (
+	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -25,7 +27,7 @@ func TestOnlyRenewalsAndProbesSkipTheInputQueue(t *testing.T) {
 
 	want := []string{
 		"/healthz", "/readyz", "/v1/holds/renew",
-		"/v1/locks/{name}/renew", "/v1/sessions/{id}/renew", "/v1/tasks/{name}/renew",
+		"/v1/locks/{name}/renew", "/v1/renew", "/v1/sessions/{id}/renew", "/v1/tasks/{name}/renew",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("these routes skip the queue: %v, want %v", got, want)
@@ -107,6 +109,33 @@ func TestRenewalsSkipTheInputQueueAfterLeavingTheFastPath(t *testing.T) {
 		if took := time.Since(start); took != time.Second {
 			t.Errorf("the next acquire ended after %v, although the queue stalled for 1s", took)
 		}
+	})
+}
+
+// The fast path reads only 4 KiB, and net/http queues what it reads from a new connection.
+func TestLargeFirstRenewalSkipsTheInputQueue(t *testing.T) {
+	requireFastPath(t)
+	element := `{"lock":"held","key":"` + servertest.Key(1) + `"}`
+	body := `{"renewals":[` + strings.Repeat(element+",", 32<<10/len(element)) + element + "]}"
+	request := fmt.Sprintf("POST /v1/renew HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
+
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		srv.Hold("held", 1, "")
+		synctest.Wait()
+
+		stallInput(srv.Server, time.Second)
+		start := time.Now()
+		conn := srv.Dial()
+		for range 2 {
+			if res := servertest.RoundTrip(t, conn, request); res.Status != http.StatusOK {
+				t.Errorf("got %d %s", res.Status, res.Body)
+			}
+		}
+		if took := time.Since(start); took != 0 {
+			t.Errorf("the renewals took %v while the queue stalled for 1s", took)
+		}
+		time.Sleep(time.Second)
 	})
 }
 

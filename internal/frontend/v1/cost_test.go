@@ -42,6 +42,7 @@ func TestLogEntriesAndQuorumReadsOfEachRoute(t *testing.T) {
 		"lock": {
 			{"POST /v1/locks/a", `{"key":"KEY","wait":-1,"poll":20}`, 1, 0},
 			{"POST /v1/locks/a/renew", `{"key":"KEY"}`, 1, 0},
+			{"POST /v1/renew", `{"renewals":[{"lock":"a","key":"KEY"},{"lock":"a","key":"KEY"}]}`, 1, 0},
 			{"DELETE /v1/locks/a", "", 1, 0},
 		},
 		"TTL of a minute": {{"POST /v1/locks/a", `{"key":"KEY","ttl":60}`, 1, 0}},

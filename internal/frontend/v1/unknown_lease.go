@@ -32,7 +32,12 @@ func (s *Frontend) renewalError(call *call, key string, err error) error {
 	if !isUnknown {
 		return err
 	}
+	return s.unknownLease(call, rejection, age)
+}
 
+// unknownLease warns of the renewal of a lease that the server has never granted, and returns the
+// rejection with a message that says so.
+func (s *Frontend) unknownLease(call *call, rejection apierr.Error, age time.Duration) error {
 	s.unknownLeases.Do(func() {
 		s.config.Log.Warn("a client renewed a lease that this new server never granted; unless the key is wrong, the data directory was lost, or unrelated servers share an address",
 			"from", call.R.RemoteAddr, "age", age.String())
