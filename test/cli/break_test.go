@@ -22,6 +22,9 @@ func (r *server) owners(lock string) string {
 	return strings.Join(owners, " ")
 }
 
+// nowExpiresIn promises no bound, because the renewals of a session can extend a stopping lease.
+const nowExpiresIn = "to stop; its lease now expires in "
+
 // A stopper is a running command that waits for a stopping lease.
 type stopper struct {
 	cmd    *exec.Cmd
@@ -37,7 +40,7 @@ func (r *server) startStopper(args ...string) *stopper {
 		r.t.Fatal(err)
 	}
 	r.t.Cleanup(func() { _ = s.cmd.Wait() })
-	harness.Eventually(r.t, "the command waits", func() bool { return strings.Contains(s.output.String(), "waiting up to") })
+	harness.Eventually(r.t, "the command waits", func() bool { return strings.Contains(s.output.String(), nowExpiresIn) })
 	return s
 }
 
@@ -97,7 +100,7 @@ func TestBreakOfALongLeaseAdvisesFlagsThatSpareTheNextHolder(t *testing.T) {
 		}
 		line := "break " + lock + " --reason dead --yes " + test.flags
 
-		failure := s.client(strings.Fields(line)...).check(exitcode.Held, "still held")
+		failure := s.client(strings.Fields(line)...).check(exitcode.Held, "still held: the holder has been told "+nowExpiresIn)
 		_, advice, _ := strings.Cut(failure.stderr, "repeat this command with ")
 		acquire("next")
 		s.client(strings.Fields(line+" "+advice)...).check(exitcode.OK, "broke")
