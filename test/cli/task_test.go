@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -143,9 +144,9 @@ func TestElection(t *testing.T) {
 		t.Fatal(err)
 	}
 	harness.Eventually(t, "no leader is reported", func() bool { return strings.HasPrefix(out.String(), "-\n") })
-	campaign := s.client("elect", "scheduler", "--owner", "one", "--value", "here", "--ttl", "1h").command(t.Context())
-	var token, stderr bytes.Buffer
-	campaign.Stdout, campaign.Stderr = &token, &stderr
+	campaign := s.client("elect", "scheduler", "--owner", "one", "--value", "here", "--ttl", "1h", "--json").command(t.Context())
+	var printed, stderr harness.Output
+	campaign.Stdout, campaign.Stderr = &printed, &stderr
 	if err := campaign.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -154,14 +155,18 @@ func TestElection(t *testing.T) {
 	for _, field := range []string{`"owner": "one"`, `"take": 0`, `"permits": null`} {
 		s.client("leader", "scheduler", "--json").check(exitcode.OK, field)
 	}
+	var grant struct{ Key string }
+	harness.Eventually(t, "the grant is printed", func() bool { return json.Unmarshal([]byte(printed.String()), &grant) == nil })
 	if err := campaign.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}
-	_ = campaign.Wait()
-	// The exit code is 130 if the signal arrives before the acquire has returned.
-	if code := campaign.ProcessState.ExitCode(); code != exitcode.OK && code != exitcode.Interrupted {
-		t.Errorf("unexpected exit code %d: %s", code, stderr.String())
+	if err := campaign.Wait(); err != nil {
+		t.Errorf("%v: %s", err, stderr.String())
 	}
+
+	// The leader's work may have received the same signal, and still be running.
+	s.client("leader", "scheduler").check(exitcode.OK, "\tone\there\n")
+	s.client("release", "scheduler", grant.Key).check(exitcode.OK, "")
 	harness.Eventually(t, "the resignation is reported", func() bool { return strings.HasSuffix(out.String(), "here\n-\n") })
 	if err := watching.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
@@ -294,10 +299,7 @@ func TestElectExitsWhenLeadershipIsLost(t *testing.T) {
 
 func TestElectReactsToAsk(t *testing.T) {
 	t.Parallel()
-	for onAsk, want := range map[string]struct {
-		code int
-		end  string
-	}{"warn": {exitcode.OK, "released"}, "resign": {exitcode.NotHeld, "expired"}} {
+	for onAsk, want := range map[string]int{"warn": exitcode.OK, "resign": exitcode.NotHeld} {
 		t.Run(onAsk, func(t *testing.T) {
 			t.Parallel()
 			stall.RepeatIfStalled(t, 4*time.Second, func(ttl time.Duration) error {
@@ -311,16 +313,12 @@ func TestElectReactsToAsk(t *testing.T) {
 				if onAsk == "warn" {
 					_ = c.cmd.Process.Signal(os.Interrupt)
 				}
-				if code := c.code(); code != want.code {
-					return fmt.Errorf("got exit code %d, want %d: %s", code, want.code, c.readLine())
+				if code := c.code(); code != want {
+					return fmt.Errorf("got exit code %d, want %d: %s", code, want, c.readLine())
 				}
 				s.client("acquire", "e", "--wait", "1h").check(exitcode.OK, "acquired")
 				history := s.client("history", "e", "--json").check(exitcode.OK, "").out
-				switch {
-				case strings.Contains(history, `"end": "`+want.end+`"`):
-				case onAsk == "warn": // the lease may have expired before the release
-					return fmt.Errorf("the lease was not released: %s", history)
-				default:
+				if !strings.Contains(history, `"end": "expired"`) {
 					t.Errorf("the lease was not left to expire: %s", history)
 				}
 				return nil
