@@ -71,11 +71,12 @@ func wrapMain(args []string) int {
 	reserve := flags.Duration("reserve", 100*time.Millisecond, "")
 	renewed := flags.String("renewed", "", "")
 	lost := flags.String("lost", "", "")
+	stopping := flags.String("stopping", "", "")
 	onLost := flags.String("on-lost", string(Kill), "")
 	leftover := flags.String("leftover", string(Wait), "")
 	stopWait := flags.Duration("stop-wait", 0, "")
 	_ = flags.Parse(args)
-	lease := &fileLease{ttl: *ttl, renewed: *renewed, gone: make(chan struct{})}
+	lease := &fileLease{ttl: *ttl, renewed: *renewed, stopping: *stopping, gone: make(chan struct{})}
 	lease.until = now().add(*ttl)
 	if *lost != "" {
 		go func() {
@@ -141,10 +142,11 @@ func logSignals(file string) int {
 
 // fileLease renews itself when it is queried, for as long as a file exists.
 type fileLease struct {
-	ttl     time.Duration
-	renewed string
-	until   instant
-	gone    chan struct{}
+	ttl      time.Duration
+	renewed  string
+	stopping string // once it is lost, the lease is stopping for as long as this file exists
+	until    instant
+	gone     chan struct{}
 }
 
 func (l *fileLease) Remaining() time.Duration {
@@ -155,3 +157,8 @@ func (l *fileLease) Remaining() time.Duration {
 }
 
 func (l *fileLease) Lost() <-chan struct{} { return l.gone }
+
+func (l *fileLease) IsStopping() bool {
+	_, err := os.Stat(l.stopping)
+	return err == nil
+}

@@ -68,6 +68,7 @@ type until time.Time
 
 func (u until) Remaining() time.Duration { return time.Until(time.Time(u)) }
 func (until) Lost() <-chan struct{}      { return nil }
+func (until) IsStopping() bool           { return false }
 
 func options(ttl time.Duration, mode string, args ...string) *Options {
 	self, err := os.Executable()
@@ -153,6 +154,7 @@ type lostWhen chan struct{}
 
 func (lostWhen) Remaining() time.Duration { return time.Hour }
 func (l lostWhen) Lost() <-chan struct{}  { return l }
+func (lostWhen) IsStopping() bool         { return false }
 
 func TestLostLeaseKillsTheProcessTree(t *testing.T) {
 	file := newFile(t, "beat")
