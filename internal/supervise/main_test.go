@@ -75,6 +75,7 @@ func wrapMain(args []string) int {
 	onLost := flags.String("on-lost", string(Kill), "")
 	leftover := flags.String("leftover", string(Wait), "")
 	stopWait := flags.Duration("stop-wait", 0, "")
+	reportStop := flags.Bool("report-stop", false, "")
 	_ = flags.Parse(args)
 	lease := &fileLease{ttl: *ttl, renewed: *renewed, stopping: *stopping, gone: make(chan struct{})}
 	lease.until = now().add(*ttl)
@@ -99,8 +100,8 @@ func wrapMain(args []string) int {
 	out, err := Run(&Options{
 		Argv: flags.Args(), Env: env, Lease: lease, Grace: *grace, Reserve: *reserve, Poll: 10 * time.Millisecond,
 		OnLost: OnLost(*onLost), Leftover: Leftover(*leftover), Files: []File{{Variable: "KEY_FILE", Name: "key", Content: "secret"}},
-		StopWait: *stopWait,
-		Print:    func(line string) { fmt.Fprintln(os.Stderr, "wrap: "+line) },
+		StopWait: *stopWait, ReportStop: *reportStop,
+		Print: func(line string) { fmt.Fprintln(os.Stderr, "wrap: "+line) },
 	}, signals)
 	fmt.Fprintf(os.Stderr, "gone by %v\n", now())
 	switch {
@@ -112,6 +113,8 @@ func wrapMain(args []string) int {
 			fmt.Fprintln(os.Stderr, notStarted)
 		}
 		return 123
+	case out.StopSignal != 0:
+		return 128 + int(out.StopSignal)
 	}
 	signals.ReraiseInterrupt()
 	return out.Code

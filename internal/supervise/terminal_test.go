@@ -136,6 +136,41 @@ func TestCtrlCReachesTheCommand(t *testing.T) {
 	}
 }
 
+func TestCtrlCIsReportedAsAStop(t *testing.T) {
+	t.Parallel()
+	s, _ := underShell(t, toIdle+`trap 'exit 0' INT; echo "<up>"; `+idle, "-report-stop")
+	s.typed("./w; echo \"<code=$?>\"\n")
+	s.shows("<up>", 1)
+	s.typed("\x03")
+	s.shows("gone by", 1)
+	s.shows("ready$ ", 2)
+	if !strings.Contains(s.shown.String(), "<code=130>") {
+		t.Error("exit code 0 after Ctrl-C counts as a success")
+	}
+}
+
+func TestCommandWhoseStopIsReportedCanPrompt(t *testing.T) {
+	t.Parallel()
+	const prompt = `read -s -p "password? " word; echo "<got $word>"`
+	inner := wrapperFor(t, prompt)
+
+	for name, script := range map[string]string{
+		"itself":                   prompt,
+		"under a nested wrapper":   "cd " + inner + "; exec ./w",
+		"under a script's wrapper": "cd " + inner + "; ./w; exit",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, _ := underShell(t, script, "-report-stop")
+			s.typed("./w; echo \"<code=$?>\"\n")
+			s.shows("password? ", 1)
+			s.typed("secret\n")
+			s.shows("<got secret>", 1)
+			s.shows("<code=0>", 1)
+		})
+	}
+}
+
 // In a pipeline, the command gets the terminal when it first reads from it.
 func TestTerminalOnDemand(t *testing.T) {
 	t.Parallel()

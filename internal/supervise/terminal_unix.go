@@ -43,6 +43,12 @@ func (t *terminal) setForeground(from, to int) bool {
 	return moved
 }
 
+// awaitForeground uses the terminal without changing it, so that the kernel stops this process's group
+// with SIGTTOU until it is in the foreground. It reports whether the group is there now.
+func (t *terminal) awaitForeground() bool {
+	return t != nil && tcdrain(int(t.file.Fd())) == nil && t.foreground() == unix.Getpgrp()
+}
+
 // lacksJobControl reports whether this process is in the foreground with no shell to continue it
 // after a stop. That is the case if its process group is orphaned: no member has a parent in
 // another group of the same session. The kernel ignores Ctrl-Z for such a group.
