@@ -3,7 +3,7 @@ package command
 // PreviousVersion is the cluster version of the previous release, and the lowest at which a node
 // serves. A node replays older data under the rules of its time, raises the cluster version, and only
 // then serves. So only the lock table has code for the versions below.
-const PreviousVersion = 11
+const PreviousVersion = 12
 
 // ServesFrom returns the lowest cluster version at which a node with this schema serves. A test's
 // schema from [NewSchema] serves at any version, so that it can write old data.

@@ -111,8 +111,7 @@ func encodeNews(news []rosterNews) (messages [][]byte) {
 	return messages
 }
 
-// receive handles a message of another node. Even a damaged message counts as handled, because a sender
-// of cluster version 11 forgets its lists otherwise.
+// receive handles a message of another node. It ignores a damaged one.
 func (r *Roster) receive(message []byte) (handled bool) {
 	var news []rosterNews
 	if json.Unmarshal(message, &news) != nil {

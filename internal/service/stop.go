@@ -9,20 +9,6 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// CanStop reports whether the cluster version lets a Break or a ForgetTask stop a lease. If not, they
-// can only end it at once.
-func (s *Service) CanStop(client Client) (canStop bool, err error) {
-	if s.backend.Level() >= command.VersionStopping {
-		return true, nil
-	}
-
-	// This node may lag behind the leader, and must not end a lease at once for that reason.
-	err = s.Read(client, func(table *locktable.Table, _ locktable.Time) {
-		canStop = table.Level() >= command.VersionStopping
-	})
-	return canStop, err
-}
-
 // Ended is the result of EndSessions.
 type Ended struct {
 	// Count is the number of shared and private sessions that have ended or are stopping.
@@ -32,11 +18,7 @@ type Ended struct {
 }
 
 // EndSessions cancels the waiters of an access token, and stops its leases, task claims and shared
-// sessions. With now, it ends them at once.
-//
-// Unless CanStop, it ends only the shared sessions, always at once, and now fails with
-// apierr.CodeNotYetSupported. If the cluster version rises meanwhile, the lock table starts again
-// under the new rules. The audit log gets one line for all batches.
+// sessions. With now, it ends them at once. The audit log gets one line for all batches.
 func (s *Service) EndSessions(client Client, accessToken string, now bool) (ended Ended, err error) {
 	event := &AuditEvent{Action: ActionEndSessions, Name: accessToken}
 	err = s.RunAudited(client, acl.Admin, event, func() (err error) {

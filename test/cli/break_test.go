@@ -178,27 +178,3 @@ func TestEndSessionsSaysHowLongLeasesRemain(t *testing.T) {
 	s.client("token", "end-sessions", "web", "--now").as(ann).check(exitcode.OK, "ended 2 sessions")
 	s.client("history", "long").as(ann).check(exitcode.OK, "broken: its access token's sessions were ended")
 }
-
-func TestOperatorsActAtOnceBelowVersion12(t *testing.T) {
-	t.Parallel()
-	s := startWithMaxVersion(t, "11", "--volatile")
-
-	s.client("acquire", "db", "--ttl", "1h").check(exitcode.OK, "")
-	s.client("break", "db", "--reason", "dead", "--yes").check(exitcode.OK, "its holder may still be working")
-	s.client("acquire", "db", "--ttl", "1h").check(exitcode.OK, "")
-	if r := s.client("break", "db", "--reason", "dead", "--yes", "--now").check(exitcode.OK, "broke"); strings.Contains(r.stderr, "warning") {
-		t.Errorf("break --now printed %q", r.stderr)
-	}
-
-	_, token := s.client("task", "claim", "job", "--ttl", "1h").acquired()
-	s.client("task", "forget", "job", "--token", fmt.Sprint(token)).check(exitcode.OK, "its claimant may still be working")
-
-	key, token := s.client("task", "claim", "job").acquired()
-	s.client("task", "complete", "job", key).check(exitcode.OK, "")
-	if r := s.client("task", "forget", "job", "--token", fmt.Sprint(token)).check(exitcode.OK, "forgot"); r.stderr != "" {
-		t.Errorf("task forget printed %q about a task that is done", r.stderr)
-	}
-
-	s.client("token", "end-sessions", "web").check(exitcode.OK, "ended 0 sessions")
-	s.client("token", "end-sessions", "web", "--now", "--json").check(exitcode.Failure, "not_yet_supported")
-}

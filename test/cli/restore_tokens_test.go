@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
@@ -69,13 +71,11 @@ func TestFencingTokensRiseAfterAVolatileRestart(t *testing.T) {
 	}
 }
 
-// In Kubernetes, restore starts long before the operator sends the backup.
+// In Kubernetes, restore starts long before the operator sends the backup. In an epoch this high, the
+// server's own readings raise no fencing token.
 func TestRestoreReadsTheClockAfterTheBackup(t *testing.T) {
 	t.Parallel()
-	// At this cluster version, only the restore reads the clock for the fencing tokens.
-	const held = "--max-cluster-version=11"
-	file, _ := startServer(t, doubledutch(t, "--volatile", held)).backUp()
-	backup, err := os.ReadFile(file)
+	backup, err := os.ReadFile(emptyBackup(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,8 +90,36 @@ func TestRestoreReadsTheClockAfterTheBackup(t *testing.T) {
 	lowest := firstTokenAt(7000, input.ended)
 	highest := firstTokenAt(7000, time.Now())
 
-	token := startServer(t, doubledutch(t, "--data-dir", dir, held)).acquire("a", testKey("a"), "")
+	token := startServer(t, doubledutch(t, "--data-dir", dir)).acquire("a", testKey("a"), "")
 	if token < lowest || token > highest {
+		t.Errorf("the first fencing token is %d, want %d to %d", token, lowest, highest)
+	}
+}
+
+// The time since an older backup counts once. Otherwise a later restore of a newer backup would fall
+// below this one.
+func TestRestoreOfVersion11LeadsTheClockBy64Days(t *testing.T) {
+	t.Parallel()
+	origin := time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC)
+	leadAt := func(at time.Time) uint64 { return uint64(at.Sub(origin)/(10*time.Microsecond)) + 1<<39 }
+
+	table := locktable.New(locktable.DefaultSettings())
+	table.Apply(0, []*command.Command{
+		command.FromRaise(&command.Raise{Version: 11}),
+		command.FromCalendar(&command.Calendar{At: time.Now().Add(-24 * time.Hour).UnixNano()}),
+	})
+	snapshot := table.Snapshot()
+	defer snapshot.Close()
+	var encoded []byte
+	for chunk, err := snapshot.Next(100); err == nil; chunk, err = snapshot.Next(100) {
+		encoded = append(encoded, chunk...)
+	}
+	file, _ := backupOfSnapshot(t, encoded)
+
+	lowest := leadAt(time.Now())
+	token := startServer(t, doubledutch(t, "--data-dir", restored(t, file))).acquire("a", testKey("a"), "")
+
+	if highest := leadAt(time.Now().Add(time.Hour)); token < lowest || token > highest {
 		t.Errorf("the first fencing token is %d, want %d to %d", token, lowest, highest)
 	}
 }

@@ -16,11 +16,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
-// roundTrip is long enough for the writes of the current release to overlap.
+// roundTrip is long enough for writes to overlap.
 const roundTrip = 20 * time.Millisecond
 
-// The previous release neither merges requests nor accepts a batch in parts. Each restarted node becomes the
-// leader, so each release leads the other while the current one overlaps what it can.
+// Each restarted node becomes the leader, so each release leads the other while their writes overlap.
 func TestRollingUpgradeAndRollbackAtADistance(t *testing.T) {
 	nodes := newDistantCluster(t)
 	nodes.start(t, previous)
@@ -37,11 +36,7 @@ func TestRollingUpgradeAndRollbackAtADistance(t *testing.T) {
 		{node: 2, stop: syscall.SIGKILL, release: previous},
 	} {
 		leader := nodes.restart(t, step)
-		if step.release == current {
-			eventually(t, func() error { return leases.acquireOverlapping(t, nodes, leader) })
-		} else {
-			_ = leases.acquireOverlapping(t, nodes, leader) // it has one entry in flight
-		}
+		eventually(t, func() error { return leases.acquireOverlapping(t, nodes, leader) })
 		nodes.awaitVersion(t, command.PreviousVersion)
 	}
 

@@ -30,7 +30,7 @@ func (c *cluster) wrongClockProgram() string { return filepath.Join(c.dir, "doub
 // tracing every system call would be too slow.
 func (c *cluster) prepareWrongClock() error {
 	if *upgradeFrom != "" {
-		return errors.New("the previous release follows its leader's clock")
+		return errors.New("the program with the wrong clock would upgrade its node out of turn")
 	}
 	image, err := os.ReadFile(c.program)
 	if err != nil {

@@ -4,12 +4,9 @@ package torture
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"time"
-
-	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
 // This file has an operator who force-releases leases, and the clients that hold them (S16).
@@ -34,9 +31,6 @@ func (e eviction) request() (method, path, body string) {
 // evictHolder force-releases the current lease of the lock, if there is one.
 func (w *worker) evictHolder() {
 	defer w.rest(100, 900)
-	if !w.clusterStopsLeases() {
-		return
-	}
 
 	lock := w.load.name("evict", 0)
 	seen := w.do(context.Background(), &op{Client: w.id, Node: w.endpoints.any(w.rand), Kind: read, Lock: lock})
@@ -45,21 +39,6 @@ func (w *worker) evictHolder() {
 	}
 	target := eviction{Lock: lock, Token: seen.HolderToken}
 	w.do(context.Background(), &op{Client: w.id, Node: w.endpoints.any(w.rand), Kind: forceRelease, Eviction: target})
-}
-
-// clusterStopsLeases reports whether the cluster version has stopping leases. Until an upgrade has
-// finished, a force-release ends a lease at once.
-func (w *worker) clusterStopsLeases() bool {
-	if w.load.hasStopping.Load() {
-		return true
-	}
-
-	var cluster struct{ Level int }
-	body, err := get(w.endpoints.urls[w.endpoints.any(w.rand)] + "/v1/cluster")
-	if err == nil && json.Unmarshal([]byte(body), &cluster) == nil && cluster.Level >= command.VersionStopping {
-		w.load.hasStopping.Store(true)
-	}
-	return w.load.hasStopping.Load()
 }
 
 // workUntilEvicted waits for the lock, and works until a renewal fails. Like real work, it takes a

@@ -19,8 +19,7 @@ to stop, as "break" does. Each lock passes on when its holder has released it, o
 expired. The command does not wait for that, but exits with 3 if it can take over ten minutes.
 
 A client that was waiting may queue again by itself, unless its access token is revoked. A revoked
-client cannot release its locks, so stop it yourself, and then pass --now. Below cluster version 12,
-only shared sessions end, at once, and --now fails.
+client cannot release its locks, so stop it yourself, and then pass --now.
 
 Examples:
 

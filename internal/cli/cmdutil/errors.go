@@ -232,8 +232,6 @@ func problemText(problem *dd.Problem) string {
 		return heldText(problem)
 	case len(problem.Cycle) > 0:
 		return deadlockText(problem.Cycle)
-	case problem.Field == "now": // the commands send only valid values
-		return "this server is too old for --now, and never waits for a holder to stop; repeat the command without --now"
 	case problem.Code == "forbidden":
 		return strings.TrimSuffix(text, ".") + "; \"doubledutch token show\" lists your permissions"
 	case problem.Code == "":

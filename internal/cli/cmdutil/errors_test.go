@@ -36,14 +36,6 @@ func TestCertificateHintMatchesTheCause(t *testing.T) {
 	}
 }
 
-// During a rolling upgrade, an operator's command can reach a node of the previous release.
-func TestServerWithoutNowAdvisesOmittingIt(t *testing.T) {
-	problem := &dd.Problem{Status: http.StatusBadRequest, Code: "invalid_request", Field: "now", Detail: `Unknown parameter "now".`}
-	if got := Message(problem); !strings.Contains(got, "without --now") {
-		t.Errorf("got %q, want advice to omit the flag", got)
-	}
-}
-
 func TestOnlyFailedHandshakesAreCertificateErrors(t *testing.T) {
 	s := httptest.NewUnstartedServer(http.NotFoundHandler())
 	s.TLS, s.Config.ErrorLog = &tls.Config{ClientAuth: tls.RequireAnyClientCert}, log.New(io.Discard, "", 0)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
-	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
 // This file decides which leases "break" ends. It names them by their fencing tokens, so that a
@@ -51,7 +50,7 @@ func (b *BreakCmd) choose(ctx context.Context, console *cmdutil.Console, server 
 	case b.Yes:
 		return tokens, nil
 	}
-	return tokens, confirm(ctx, console.In, console.Err, "\n"+b.question(ctx, server, tokens)+" [y/N] ")
+	return tokens, confirm(ctx, console.In, console.Err, "\n"+b.question(tokens)+" [y/N] ")
 }
 
 // selectedTokens returns the distinct fencing tokens of the holders that the flags select, in
@@ -108,26 +107,14 @@ func (b *BreakCmd) severalError(leases int) error {
 	return fmt.Errorf("this would break %d leases; choose one with %s, or pass --all", leases, choice)
 }
 
-func (b *BreakCmd) question(ctx context.Context, server *cmdutil.Client, tokens []uint64) string {
+func (b *BreakCmd) question(tokens []uint64) string {
 	leases := fmt.Sprintf("the lease with fencing token %d", tokens[0])
 	if len(tokens) > 1 {
 		leases = fmt.Sprintf("%d leases", len(tokens))
 	}
 
-	atOnce := fmt.Sprintf("Break %s at once? The work may still be running.", leases)
 	if b.Now {
-		return atOnce
-	}
-
-	// The warning that follows the response would come too late for this decision.
-	var cluster struct {
-		Level uint32 `json:"level"`
-	}
-	switch err := server.Get(ctx, "/v1/cluster", &cluster); {
-	case err != nil:
-		return fmt.Sprintf("Break %s? The cluster version is unknown, and below 12 the lock passes on at once.", leases)
-	case cluster.Level < command.VersionStopping:
-		return "The cluster version is below 12, so a holder cannot be stopped first. " + atOnce
+		return fmt.Sprintf("Break %s at once? The work may still be running.", leases)
 	}
 	return fmt.Sprintf("Break %s, and pass the lock on when the work has stopped?", leases)
 }

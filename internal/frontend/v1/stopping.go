@@ -15,15 +15,6 @@ import (
 // asNow reads the parameter "now".
 func asNow(into *bool) func(string) error { return asChoice(into, "true", "false") }
 
-// shouldStop reports whether a command should make leases stopping, instead of ending them at once.
-// An older cluster version ends them at once, because operators need these routes while it is held.
-func (s *Frontend) shouldStop(call *call, now bool) (bool, error) {
-	if now {
-		return false, nil
-	}
-	return s.svc.CanStop(call)
-}
-
 // timeToStop returns how long the stopping leases that a command has left can remain, or 0 if there
 // are none.
 func timeToStop(outcome *locktable.Outcome) time.Duration {

@@ -44,10 +44,10 @@ func (s *story) restoreAfter(outage time.Duration) (isListed bool) {
 	return slices.Contains(names, taskName)
 }
 
-// atBothVersions runs a story at the newest cluster version, and at the one to which a restore can roll back.
+// atBothVersions runs a story at the newest cluster version, and at the lowest that a restore leaves.
 func atBothVersions(t *testing.T, name string, tell func(*story)) {
 	t.Run(name, func(t *testing.T) { tell(newStory(t, command.Version)) })
-	t.Run(name+" at the previous version", func(t *testing.T) { tell(newStory(t, command.PreviousVersion)) })
+	t.Run(name+" at version 11", func(t *testing.T) { tell(newStory(t, 11)) })
 }
 
 // In each row, Monday's backup is restored on Wednesday at noon.

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 	"github.com/doubledutch-lock/doubledutch/internal/schedule"
@@ -18,10 +17,6 @@ import (
 // is an error. One that is merely behind the backup's gets a warning, because the backup's clock may be
 // the wrong one, and an operator could not correct that.
 func loseUnrecordedAttempts(table *locktable.Table, now time.Time, log *slog.Logger) ([]string, error) {
-	// The node would raise an older backup's cluster version before it serves. Doing it here gives the
-	// tasks the history and the verdicts that a lost attempt needs.
-	table.Apply(table.Now(), []*command.Command{command.FromRaise(&command.Raise{Version: command.PreviousVersion})})
-
 	// If this machine's clock is behind the backup's, the cluster continues from the latter.
 	wall, _ := table.Calendar(table.Now())
 	latest := time.Unix(0, wall)

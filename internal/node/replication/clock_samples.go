@@ -62,15 +62,14 @@ func (r *Replicator) sampleMajority(ctx context.Context) (majority offsetRange, 
 // sampleVoter reads the clock of a voter after the cluster time sent. It returns nil if it cannot.
 func (r *Replicator) sampleVoter(ctx context.Context, voter raftutil.Server, sent locktable.Time) *offsetRange {
 	var wall int64
-	if voter.ID != r.cluster.ID() {
+	if voter.ID == r.cluster.ID() {
+		wall = r.SystemClock()
+	} else {
 		status, err := r.cluster.Hello(ctx, string(voter.Address))
 		if err != nil || raftutil.ServerID(status.GetName(), status.GetInstance()) != voter.ID {
 			return nil
 		}
 		wall = status.GetWall()
-	}
-	if wall == 0 { // this node, or one of cluster version 11, which counts as agreeing with the leader
-		wall = r.SystemClock()
 	}
 
 	received, _, leads := r.cluster.LeaderTime()

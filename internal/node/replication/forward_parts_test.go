@@ -183,14 +183,6 @@ func rejectCommand(_ context.Context, req *command.PeerRequest, deliver deliverF
 	return resp, nil
 }
 
-// answerAsPreviousRelease imitates a leader that does not set Forwarded.distance, and whose commands find
-// nothing to release. It responds as quickly as one next to its quorum, so that parts would pay.
-func answerAsPreviousRelease(req *command.PeerRequest) *command.PeerResponse {
-	notHeld := []*command.WireOutcome{{Code: uint32(locktable.NotHeld)}}
-	forwarded := &command.Forwarded{Outcomes: slices.Repeat(notHeld, len(req.GetForward().GetCommands()))}
-	return &command.PeerResponse{Op: &command.PeerResponse_Forwarded{Forwarded: forwarded}}
-}
-
 func TestBusyDistantFollowerNeedsTwoRoundTrips(t *testing.T) {
 	withParts(t, func(t *testing.T, c *partsTrio) {
 		var senders sync.WaitGroup
@@ -370,49 +362,6 @@ func TestPartsSurviveFailover(t *testing.T) {
 				assertCode(t, results[2], locktable.Released)
 				if !successor.Leads() {
 					t.Error("another node was elected")
-				}
-			})
-		})
-	}
-}
-
-// An operator has rolled one node back, and it takes over from a leader that has accepted parts.
-func TestLeaderOfPreviousReleaseGetsNoParts(t *testing.T) {
-	for name, isBusy := range map[string]bool{"idle follower": false, "parts in flight": true} {
-		t.Run(name, func(t *testing.T) {
-			withParts(t, func(t *testing.T, c *partsTrio) {
-				firstTerm := c.leader.Engine.Term()
-				c.scriptThen(nil, func(ctx context.Context, req *command.PeerRequest, deliver deliverFunc) (*command.PeerResponse, error) {
-					if req.GetTerm() == firstTerm {
-						return passOn(ctx, req, deliver)
-					}
-					return answerAsPreviousRelease(req), nil
-				})
-				transferred := make(chan error, 1)
-				time.AfterFunc(forwardRoundTrip, func() { transferred <- c.leader.Transfer(c.third.Store.Name()) })
-				if !isBusy {
-					time.Sleep(3 * time.Second) // until the follower has measured the distance to its new leader
-				}
-
-				errs := c.keepSending(15*forwardRoundTrip, releaseValue("free"))()
-
-				if err := errors.Join(append(errs, <-transferred)...); err != nil {
-					t.Error(err)
-				}
-				var hasOverlapped bool
-				var olderLeaderBatches int
-				for _, arrived := range c.arrivals() {
-					switch {
-					case arrived.term == firstTerm:
-						hasOverlapped = hasOverlapped || arrived.position != 0
-					case arrived.position == 0:
-						olderLeaderBatches++
-					default:
-						t.Fatalf("the leader of the previous release has got a part: %+v", arrived)
-					}
-				}
-				if hasOverlapped != isBusy || olderLeaderBatches < 4 {
-					t.Errorf("too little has happened: %+v", c.arrivals())
 				}
 			})
 		})

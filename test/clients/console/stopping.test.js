@@ -53,18 +53,6 @@ test("a force-release stops the holder first, and ends the lease only with Now",
 	await assertAccessible(page);
 });
 
-test("below cluster version 12, the dialog warns that the lease ends immediately", async (t) => {
-	const server = await serve(t, "--max-cluster-version", "11");
-	await server.acquire("db", { owner: "writer", ttl: 600 });
-	const page = await open(t, server.url + "/#/lock/db", { clock: Date.now() });
-
-	const dialog = await openDialog(page);
-	assert.match(await dialog.innerText(), /The cluster version is 11\. Below 12, a lease ends immediately/);
-	assert.doesNotMatch(await dialog.innerText(), /told to stop|Now/);
-	assert.equal(await confirm(page), "1 lease has ended.");
-	assert.match(await mainText(page), /Free/);
-});
-
 test("a stopping lease is marked on its lock's page, in the history and in both lists", async (t) => {
 	const server = await serve(t);
 	await server.request("POST", "/v1/locks/leader", { owner: "host-1", ttl: 600 }, { "Lock-Election": "true" });

@@ -2,7 +2,10 @@
 
 package hosts
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // The tests in this file start with an installation of dynamicUserRelease that holds a lock. Its
 // env file sets the port, so no command reaches a server that has lost that file.
@@ -126,10 +129,21 @@ func TestPackageUpgrade(t *testing.T) {
 	}
 }
 
-func (h *host) replaceUnit() string {
-	h.t.Helper()
-	return "cd " + current + "\n" + h.manual(upgradingPage, "install -m 644 doubledutch.service")
+// changeUnit returns a script that moves a server to the static user, with commands that put the new unit in place.
+func changeUnit(commands ...string) string {
+	return strings.Join([]string{
+		"systemctl stop doubledutch",
+		"id doubledutch || useradd --system --user-group --home-dir /var/lib/doubledutch --shell /usr/sbin/nologin doubledutch",
+		strings.Join(commands, "\n"),
+		"systemctl daemon-reload",
+		"systemctl start doubledutch",
+	}, "\n")
 }
+
+var (
+	replaceUnit              = changeUnit("install -m 644 " + current + "/doubledutch.service /etc/systemd/system/")
+	replaceUnitByThePackages = changeUnit("rm -f /etc/systemd/system/doubledutch.service /usr/local/bin/doubledutch", "systemctl reenable doubledutch")
+)
 
 func TestMoveToTheNewUnitAndBack(t *testing.T) {
 	h := newServer(t)
@@ -141,7 +155,7 @@ func TestMoveToTheNewUnitAndBack(t *testing.T) {
 	h.start()
 	h.hold()
 
-	h.run(h.replaceUnit())
+	h.run(replaceUnit)
 	h.wantLayout("static", dataDir)
 	h.fails("API key", "DOUBLEDUTCH_API_KEY_FILE= doubledutch acquire other")
 
@@ -150,18 +164,12 @@ func TestMoveToTheNewUnitAndBack(t *testing.T) {
 	h.wantLayout("dynamic", privateDir)
 }
 
-func (h *host) replaceUnitByThePackages() string {
-	h.t.Helper()
-	return h.manual(upgradingPage, "install -m 644 doubledutch.service",
-		"install -m 644 doubledutch.service /etc/systemd/system/", h.manual(upgradingPage, "systemctl reenable"))
-}
-
 func TestMoveToTheUnitOfThePackage(t *testing.T) {
 	h := newServer(t)
 	h.installWithDynamicUser()
 	h.useOwnSettings()
 	h.installPackage(current)
-	h.run(h.replaceUnitByThePackages())
+	h.run(replaceUnitByThePackages)
 	h.wantLayout("static", dataDir)
 	h.shutDown()
 	h.boot()
@@ -186,7 +194,7 @@ func TestMoveToTheUnitOfThePackageWithAnEditedCommand(t *testing.T) {
 			h.start()
 			h.hold()
 			h.installPackage(current)
-			h.fails("doubledutch.service", h.replaceUnitByThePackages())
+			h.fails("doubledutch.service", replaceUnitByThePackages)
 
 			h.run("systemctl stop doubledutch", "systemctl reset-failed doubledutch", h.manual(serverPage, "package.conf", "--log-level warn", flags))
 			h.start()
@@ -207,7 +215,7 @@ func TestNewUnitRefusesToLeaveAVolumeBehind(t *testing.T) {
 			h.mountVolume(c.mountPoint)
 			h.useOwnSettings()
 
-			h.fails("doubledutch.service", h.replaceUnit())
+			h.fails("doubledutch.service", replaceUnit)
 			refused := func(times string) {
 				t.Helper()
 				h.await(`test "$(journalctl -u doubledutch | grep -c 'Remount its volume on /var/lib/doubledutch')" = `+times,

@@ -11,15 +11,14 @@ import (
 
 // The pages whose commands the tests run.
 const (
-	accessPage    = "docs/operate/access-control.md"
-	clusterPage   = "docs/operate/cluster.md"
-	cronPage      = "docs/guides/cron.md"
-	notifyPage    = "docs/operate/monitoring.md"
-	recoveryPage  = "docs/operate/recovery.md"
-	serverPage    = "docs/operate/server.md"
-	tlsPage       = "docs/operate/tls.md"
-	upgradesPage  = "docs/operate/upgrades.md"
-	upgradingPage = "docs/operate/upgrades.md"
+	accessPage   = "docs/operate/access-control.md"
+	clusterPage  = "docs/operate/cluster.md"
+	cronPage     = "docs/guides/cron.md"
+	notifyPage   = "docs/operate/monitoring.md"
+	recoveryPage = "docs/operate/recovery.md"
+	serverPage   = "docs/operate/server.md"
+	tlsPage      = "docs/operate/tls.md"
+	upgradesPage = "docs/operate/upgrades.md"
 )
 
 var (
