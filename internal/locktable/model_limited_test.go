@@ -26,7 +26,7 @@ func (m *model) paused(lock string) bool {
 // PausedSince models Table.PausedSince.
 func (m *model) PausedSince(lock string) (Time, bool) {
 	for _, limit := range m.limits {
-		if limit.lock == lock && limit.paused && m.level >= command.VersionPauseTimes {
+		if limit.lock == lock && limit.paused && m.level >= legacy.VersionPauseTimes {
 			return limit.since, true
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 )
 
 // This file models stopping leases and EndSessions.
@@ -108,7 +109,7 @@ func mAccessToken(owner string) string { return strings.Split(mIdentity(owner), 
 func (m *model) endSessions(cmd *command.EndSessions) Outcome {
 	outcome := Outcome{Code: Ended}
 	mark := mMark("", "its access token's sessions were ended")
-	canStop := m.level >= command.VersionStopping
+	canStop := m.level >= legacy.VersionStopping
 	if canStop {
 		m.endClaimsOfAccessToken(cmd, mark, &outcome)
 	}

@@ -1,8 +1,8 @@
 package locktable
 
 import (
-	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 )
 
 // This file remembers when each paused limit was paused, so that a forgotten pause can be reported.
@@ -10,14 +10,14 @@ import (
 // recordPause must be called after the limit of the lock was set or removed. A limit that was paused
 // already keeps its time.
 func (t *Table) recordPause(lock *grant.Lock) {
-	if !lock.Paused() || t.level < command.VersionPauseTimes {
+	if !lock.Paused() || t.level < legacy.VersionPauseTimes {
 		delete(t.pausedAt, lock)
 	} else if _, known := t.pausedAt[lock]; !known {
 		t.pausedAt[lock] = t.Now()
 	}
 }
 
-// recordEarlierPauses counts the pauses that began below command.VersionPauseTimes from now.
+// recordEarlierPauses counts the pauses that began below legacy.VersionPauseTimes from now.
 func (t *Table) recordEarlierPauses() {
 	t.limited.Scan(func(_ string, lock *grant.Lock) bool {
 		if lock.Paused() {
@@ -29,7 +29,7 @@ func (t *Table) recordEarlierPauses() {
 }
 
 // PausedSince returns when the limit of a lock was paused. It returns false if the lock is not
-// paused, or the cluster version is below command.VersionPauseTimes.
+// paused, or the cluster version is below legacy.VersionPauseTimes.
 func (t *Table) PausedSince(name string) (Time, bool) {
 	since, known := t.pausedAt[t.grants.Lock(name)]
 	return since, known
@@ -37,7 +37,7 @@ func (t *Table) PausedSince(name string) (Time, bool) {
 
 // restorePause restores the time at which the limit of the lock was paused.
 func (r *restorer) restorePause(lock *grant.Lock, since Time) error {
-	if lock.Paused() && r.table.level >= command.VersionPauseTimes {
+	if lock.Paused() && r.table.level >= legacy.VersionPauseTimes {
 		r.table.pausedAt[lock] = since
 	} else if since != 0 {
 		return badSnapshot("a lock has the time of a pause, but is not paused or is older than such times")
@@ -47,7 +47,7 @@ func (r *restorer) restorePause(lock *grant.Lock, since Time) error {
 
 // pause checks the time at which the limit of the lock was paused.
 func (c *checker) pause(lock *grant.Lock) {
-	if !lock.Paused() || c.t.level < command.VersionPauseTimes {
+	if !lock.Paused() || c.t.level < legacy.VersionPauseTimes {
 		return
 	}
 	c.pauses++

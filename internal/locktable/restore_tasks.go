@@ -1,7 +1,7 @@
 package locktable
 
 import (
-	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 )
 
@@ -15,7 +15,7 @@ func (t *Table) LoseUnrecordedAttempts(latest task.LatestPeriod) (names []string
 	// An older backup lacks the history and the verdicts that a lost attempt needs. Its node raises it the
 	// rest of the way, after the first reading. Its fencing tokens have already been given the time since
 	// the backup, and from the next level on, that reading would add that time again.
-	t.raiseLevel(command.VersionClockTokens - 1)
+	t.raiseLevel(legacy.VersionClockTokens - 1)
 
 	for name, record := range t.tasks.Copy().Scan {
 		if !record.MustNotRepeat() {

@@ -164,3 +164,23 @@ const (
 	// VersionBreakOne lets a Break end only the leases with one fencing token.
 	VersionBreakOne = 11
 )
+
+// Version 12.
+const (
+	// VersionClockTokens makes every reading of the wall clock raise the fencing tokens.
+	VersionClockTokens = 12
+	// VersionClockCorrection makes a step back of the wall clock undo only what the wrong clock alone
+	// has caused, so that the leader can take that step by itself. Before, it drops every run whose
+	// time is then in the future.
+	VersionClockCorrection = 12
+	// VersionStopping lets an operator stop a lease, which then keeps its locks until its holder
+	// releases it or it expires. It also extends EndSessions to private sessions and waiters.
+	VersionStopping = 12
+	// VersionFairHistory makes a full history drop leases of the access token that has most, instead
+	// of the oldest, and remember that it has.
+	VersionFairHistory = 12
+	// VersionHeldUpQueues estimates no wait for a lock whose first waiter needs another lock.
+	VersionHeldUpQueues = 12
+	// VersionPauseTimes stores when a limit was paused.
+	VersionPauseTimes = 12
+)

@@ -101,7 +101,7 @@ func (l *jobLog) next() (locktable.Outcome, []locktable.Event) {
 	switch isRunning := info.Status == task.Running; {
 	case isRunning && info.Reserved && l.intN(3) == 0:
 		return l.apply(command.FromRenewTask(&command.RenewTask{Name: "job", Key: l.claimant, Start: true}))
-	case isRunning && l.has(command.VersionStopping) && l.uses("force-releases") && l.intN(2) == 0:
+	case isRunning && l.has(legacy.VersionStopping) && l.uses("force-releases") && l.intN(2) == 0:
 		return l.apply(l.forceRelease(info.Token))
 	case isRunning && l.intN(2) == 0:
 		return l.apply(l.end())
@@ -113,7 +113,7 @@ func (l *jobLog) next() (locktable.Outcome, []locktable.Event) {
 		return l.apply(l.control(oneOf(l, command.TaskControl_CONTROL_PAUSE, command.TaskControl_CONTROL_RESUME)))
 	case l.uses("clock resets") && l.intN(8) == 0:
 		step := l.minutes(-150, -30, 150)
-		if l.has(command.VersionClockCorrection) && l.uses("steps of over a day") {
+		if l.has(legacy.VersionClockCorrection) && l.uses("steps of over a day") {
 			step *= 12
 		}
 		return l.apply(command.FromCalendar(&command.Calendar{At: l.wall() + int64(step), Force: true}))
