@@ -32,13 +32,13 @@ final class UsageReports {
 
 	/** Returns the only lock that a report without a name can mean. */
 	String defaultName() {
-		if (locks.size() == 1) return locks.get(0).text("name");
+		if (locks.size() == 1) return locks.getFirst().text("name");
 
 		List<JsonObject> candidates = locks.stream()
 				.filter(lock -> lock.integer("take") > 1 && !isSemaphore(lock))
 				.toList();
 		if (candidates.isEmpty()) candidates = locks.stream().filter(lock -> lock.has("per")).toList();
-		if (candidates.size() == 1) return candidates.get(0).text("name");
+		if (candidates.size() == 1) return candidates.getFirst().text("name");
 
 		throw new IllegalArgumentException("cannot tell which of " + names()
 				+ " the usage applies to; pass its name: used(permits, name)");

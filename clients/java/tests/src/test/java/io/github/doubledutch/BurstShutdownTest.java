@@ -55,7 +55,7 @@ class BurstShutdownTest {
 		CompletableFuture<Void> shutdown = Background.start(() -> {
 			waiter.onShutdown();
 			return null;
-		}, ignored -> {});
+		}, _ -> {});
 		await("the shutdown polls", () -> crowded.lanes.size() == 2);
 
 		caller.interrupt();

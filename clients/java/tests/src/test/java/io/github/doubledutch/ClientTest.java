@@ -29,7 +29,7 @@ class ClientTest extends SharedServer {
 		}
 		lease.check();
 		assertTrue(dd.tryLock(name).isEmpty());
-		Holder holder = dd.show(name).holders().get(0);
+		Holder holder = dd.show(name).holders().getFirst();
 		assertEquals(List.of("worker-3", "run 17", lease.token()), List.of(holder.owner(), holder.metadata(), holder.token()));
 		assertTrue(dd.verify(name, lease.token()));
 		assertTrue(lease.remaining().toMillis() > 0 && lease.remaining().toMinutes() < 60);
@@ -60,7 +60,7 @@ class ClientTest extends SharedServer {
 		CompletableFuture<Lease> third = dd.lockAsync("queue");
 		server.awaitWaiters("queue", 2);
 		await("a queue position is reported", () -> !places.isEmpty());
-		assertEquals(1, places.get(0).position());
+		assertEquals(1, places.getFirst().position());
 		first.close();
 		Lease granted = resultOf(second);
 		assertTrue(granted.token() > first.token() && !third.isDone());

@@ -71,7 +71,7 @@ class FaultTest {
 		};
 		SharedServer.builder(server).transport(holdsBackTheFirstAcquire).build().lock("late").close();
 
-		Reply reply = network.send(Addresses.read(server.url()).get(0), resultOf(heldBack), 60);
+		Reply reply = network.send(Addresses.read(server.url()).getFirst(), resultOf(heldBack), 60);
 
 		assertEquals("key_spent", JsonObject.read(assertInstanceOf(Reply.Received.class, reply).text()).text("code"));
 		assertEquals(List.of(), server.holders("late"));

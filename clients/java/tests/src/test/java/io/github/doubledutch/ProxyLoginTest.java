@@ -65,7 +65,7 @@ class ProxyLoginTest {
 	void passwordIsSentToTheProxy() throws Exception {
 		show(connect("http://" + server, Map.of("HTTP_PROXY", proxy)));
 		List<String> head = rejectRequest();
-		assertEquals("GET http://" + server + "/v1/locks/a HTTP/1.1", head.get(0));
+		assertEquals("GET http://" + server + "/v1/locks/a HTTP/1.1", head.getFirst());
 		assertTrue(head.contains(LOGIN), head.toString());
 	}
 
@@ -100,7 +100,7 @@ class ProxyLoginTest {
 		Process process = ChildJvm.command(List.of("-D" + SCHEMES + "="), Application.class, "https://" + server, proxy).start();
 		try {
 			List<String> head = rejectRequest();
-			assertEquals("CONNECT " + server + " HTTP/1.1", head.get(0));
+			assertEquals("CONNECT " + server + " HTTP/1.1", head.getFirst());
 			assertTrue(head.contains(LOGIN), head.toString());
 		} finally {
 			process.destroyForcibly().waitFor();

@@ -73,7 +73,7 @@ class ReservedClaimTest {
 	void claimThatWaitsIsNotReserved() {
 		once(dd.task("t").waitAtMost(Duration.ofSeconds(1)));
 
-		assertFalse(network.requests.get(0).headers().containsKey("Task-Reserve"));
+		assertFalse(network.requests.getFirst().headers().containsKey("Task-Reserve"));
 		assertEquals(List.of(), keysSentTo("/renew"));
 	}
 

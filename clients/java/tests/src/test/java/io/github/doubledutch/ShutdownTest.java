@@ -71,7 +71,7 @@ class ShutdownTest extends SharedServer {
 
 	/** Checks that a lease of ten minutes is neither released nor shortened. */
 	private static void assertKeepsItsTtl(String name) {
-		Duration left = server.holders(name).get(0).expiresIn();
+		Duration left = server.holders(name).getFirst().expiresIn();
 		assertTrue(left.toMinutes() >= 5, name + " expires in " + left);
 	}
 
@@ -174,7 +174,7 @@ class ShutdownTest extends SharedServer {
 				}
 				network.requests.clear();
 				request.lock();
-				System.out.print(network.requests.get(0).body().get("wait"));
+				System.out.print(network.requests.getFirst().body().get("wait"));
 			}));
 		}
 	}

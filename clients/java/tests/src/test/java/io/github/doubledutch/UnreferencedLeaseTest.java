@@ -28,7 +28,7 @@ class UnreferencedLeaseTest extends SharedServer {
 			collectGarbageUntilLogged(log, "\"for life\" is still renewed");
 
 			assertEquals(1, log.containing("\"orphan\"").size());
-			assertTrue(log.containing("\"for life\"").get(0).endsWith("keep it in a field"));
+			assertTrue(log.containing("\"for life\"").getFirst().endsWith("keep it in a field"));
 			assertEquals(List.of(), log.containing(referenced.toString()));
 			assertTrue(dd.show("orphan").held());
 		} finally {

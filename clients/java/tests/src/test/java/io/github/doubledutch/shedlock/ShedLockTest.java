@@ -55,7 +55,7 @@ class ShedLockTest extends AbstractExtensibleLockProviderIntegrationTest {
 
 	@Test
 	void jobCanReadItsFencingToken() {
-		run(dd, "job", Duration.ZERO, () -> assertEquals(server.holders("job").get(0).token(),
+		run(dd, "job", Duration.ZERO, () -> assertEquals(server.holders("job").getFirst().token(),
 				DoubleDutchLockProvider.lease().token()));
 	}
 
@@ -78,7 +78,7 @@ class ShedLockTest extends AbstractExtensibleLockProviderIntegrationTest {
 			bean.close();
 			assertLocked("running");
 		});
-		assertEquals(4, server.holders("running").get(0).expiresIn().toMinutes(), "lockAtLeastFor applies");
+		assertEquals(4, server.holders("running").getFirst().expiresIn().toMinutes(), "lockAtLeastFor applies");
 	}
 
 	@Test

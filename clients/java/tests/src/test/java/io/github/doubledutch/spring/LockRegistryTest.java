@@ -42,11 +42,11 @@ class LockRegistryTest extends SharedServer {
 	void customTtlsAreApplied() throws Exception {
 		var registry = new DoubleDutchLockRegistry(dd, "spring/", Duration.ofSeconds(30));
 		registry.obtain("job").lock(Duration.ofMinutes(2));
-		assertTrue(server.holders("spring/job").get(0).expiresIn().toSeconds() > 100);
+		assertTrue(server.holders("spring/job").getFirst().expiresIn().toSeconds() > 100);
 		registry.renewLock("job");
-		assertTrue(server.holders("spring/job").get(0).expiresIn().toSeconds() <= 30);
+		assertTrue(server.holders("spring/job").getFirst().expiresIn().toSeconds() <= 30);
 		registry.renewLock("job", Duration.ofMinutes(3));
-		assertTrue(server.holders("spring/job").get(0).expiresIn().toSeconds() > 160);
+		assertTrue(server.holders("spring/job").getFirst().expiresIn().toSeconds() > 160);
 		assertFalse(registry(connect()).obtain("job").tryLock(Duration.ofMillis(20), Duration.ofMinutes(1)));
 		registry.obtain("job").unlock();
 		assertThrows(IllegalMonitorStateException.class, () -> registry.renewLock("job"));
