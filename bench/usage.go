@@ -25,7 +25,8 @@ func readStat(path string) (stat, bool) {
 		return stat{}, false // the process has just exited
 	}
 	pid, _, _ := strings.Cut(string(text), " ")
-	fields := strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:]))
+	_, afterName, _ := strings.CutLast(string(text), ")")
+	fields := strings.Fields(afterName)
 	var n [7]int
 	for i, field := range []string{pid, fields[1], fields[11], fields[12], fields[13], fields[14], fields[17]} {
 		if n[i], err = strconv.Atoi(field); err != nil {

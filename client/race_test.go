@@ -36,8 +36,7 @@ func TestRequestSentDuringCancellationIsRolledBack(t *testing.T) {
 		time.AfterFunc(time.Second, cancel)
 		_, err := c.TryLock(ctx, "x", TTL(time.Hour))
 		wantErr(t, err, context.Canceled, ErrUnknown)
-		time.Sleep(releaseTimeout)
-		synctest.Wait()
+		synctest.Sleep(releaseTimeout)
 		if b.server.holder("x") != 0 {
 			t.Error("the cancelled acquire left the lock held")
 		}

@@ -182,8 +182,7 @@ func TestConcurrentRejectionsAreBounded(t *testing.T) {
 			if a, b := first.Swap(0), second.Swap(0); a != 9 || b != 3 {
 				t.Errorf("round %d: the addresses got %d and %d concurrent rejections, want 9 and 3", round, a, b)
 			}
-			time.Sleep(rejectTimeout) // virtual time
-			synctest.Wait()
+			synctest.Sleep(rejectTimeout) // virtual time
 		}
 	})
 }

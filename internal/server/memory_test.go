@@ -98,8 +98,7 @@ func TestHeapNearTheMemoryLimitIsLoggedOnceAnHour(t *testing.T) {
 
 		wantWarningsAfter := func(delay time.Duration, want int) {
 			t.Helper()
-			time.Sleep(delay)
-			synctest.Wait()
+			synctest.Sleep(delay)
 
 			const warning = `level=WARN msg="running out of memory" cause="This node uses`
 			if got := strings.Count(srv.Logs.String(), warning); got != want {

@@ -25,8 +25,7 @@ func TestWatcherIsToldThatReleasesMayHaveBeenMissed(t *testing.T) {
 		stop := service.New(withoutEvents{s.node}, func() {}).WatchReleases(func(name string) { names <- name })
 		defer stop()
 
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		if len(names) != 1 || <-names != "" {
 			t.Error("the watcher did not get one empty name")
 		}

@@ -100,8 +100,8 @@ func (n *node) metrics() (map[string]float64, error) {
 	}
 	values := map[string]float64{}
 	for line := range strings.Lines(text) {
-		if end := strings.LastIndexByte(line, ' '); end > 0 && line[0] != '#' {
-			if values[line[:end]], err = strconv.ParseFloat(strings.TrimSpace(line[end:]), 64); err != nil {
+		if name, value, found := strings.CutLast(line, " "); found && line[0] != '#' {
+			if values[name], err = strconv.ParseFloat(strings.TrimSpace(value), 64); err != nil {
 				return nil, err
 			}
 		}

@@ -41,8 +41,7 @@ func TestMemoryLimitFollowsTheCgroup(t *testing.T) {
 			if err := os.WriteFile(file, []byte(step.memoryMax), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(30 * time.Second)
-			synctest.Wait()
+			synctest.Sleep(30 * time.Second)
 
 			if got := debug.SetMemoryLimit(-1); got != step.want {
 				t.Errorf("%+v: the limit is %d", step, got)

@@ -80,8 +80,7 @@ func TestOnlyAMisdirectedConnectionIsRedialled(t *testing.T) {
 		n1, n2, n3 := listen("n1"), listen("n2"), listen("n3")
 		reaches := func(want string, after time.Duration) {
 			t.Helper()
-			time.Sleep(after)
-			synctest.Wait()
+			synctest.Sleep(after)
 			if got, err := n1.Call(t.Context(), addr, nil); string(got) != want {
 				t.Fatalf("reached %q with the error %v, want %s", got, err, want)
 			}

@@ -83,8 +83,7 @@ func TestTransferDoesNotWaitForAnIdleRequest(t *testing.T) {
 			c := OpenTrio(t)
 			_, leader := c.Leader()
 			f := c.Followers()[0]
-			time.Sleep(idleFor)
-			synctest.Wait()
+			synctest.Sleep(idleFor)
 			replication := reflect.ValueOf(leader.Raft()).Elem().FieldByName("leaderState").FieldByName("replState")
 			next := replication.MapIndex(reflect.ValueOf(f.Cluster.ID())).Elem().FieldByName("nextIndex")
 			atomic.StoreUint64((*uint64)(next.Addr().UnsafePointer()), leader.Raft().LastIndex())

@@ -587,8 +587,7 @@ func TestStallDetectorKeepsNoFinishedPart(t *testing.T) {
 
 				var hasKept bool
 				for len(last) == 0 {
-					time.Sleep(time.Millisecond)
-					synctest.Wait()
+					synctest.Sleep(time.Millisecond)
 					hasKept = hasKept || c.follower.Replicator.StallDetectorHasFinishedRequest()
 				}
 				if hasKept {

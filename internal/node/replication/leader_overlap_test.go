@@ -115,8 +115,7 @@ func writeSteadily(t *testing.T, n *Node, duration time.Duration) (mostInFlight 
 			}
 			took[i] = time.Since(start)
 		})
-		time.Sleep(interval)
-		synctest.Wait()
+		synctest.Sleep(interval)
 		mostInFlight = max(mostInFlight, entriesInFlight(n))
 	}
 	writes.Wait()
@@ -362,8 +361,7 @@ func TestSilentFollowersLimitWhatIsInFlight(t *testing.T) {
 				var senders sync.WaitGroup
 				for range tt.wantEntries + 2 {
 					senders.Go(func() { proposeAll(t, l.Node, slices.Repeat([]*command.Command{tt.cmd}, tt.perEntry)...) })
-					time.Sleep(entryGap)
-					synctest.Wait()
+					synctest.Sleep(entryGap)
 				}
 				time.Sleep(quorumRoundTrip)
 

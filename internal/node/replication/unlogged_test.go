@@ -17,8 +17,7 @@ import (
 func TestShortLeasesExpireOnTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := Open(t, "")
-		time.Sleep(time.Second + time.Millisecond) // the leader has just gone to sleep
-		synctest.Wait()
+		synctest.Sleep(time.Second + time.Millisecond) // the leader has just gone to sleep
 		a := AcquireCmd("db", "a", 0)
 		a.Ttl = int64(5 * time.Millisecond)
 		MustAcquire(t, n, a, locktable.Granted)

@@ -23,8 +23,7 @@ func TestReleaseWakesTheNextWaiter(t *testing.T) {
 		var got locktable.Outcome
 		var wg sync.WaitGroup
 		wg.Go(func() { got = MustAcquire(t, n, AcquireCmd("db", "c", -1), locktable.Granted) })
-		time.Sleep(10 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Second)
 		released := time.Now()
 		MustRelease(t, n, "db", "a")
 		wg.Wait()
@@ -75,8 +74,7 @@ func TestClientThatLeavesIsNeverGranted(t *testing.T) {
 			ended <- err
 		}()
 		// well past the grace period; a's lease expires and b gets the lock
-		time.Sleep(45 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(45 * time.Second)
 		if err := Receive(t, ended); err != nil {
 			t.Fatal(err)
 		}
@@ -138,8 +136,7 @@ func TestQueuePositionNeedsKeepalives(t *testing.T) {
 		if o, err := n.Propose(t.Context(), command.FromAcquire(orphan)); err != nil || o.Code != locktable.Waiting {
 			t.Fatal(o, err)
 		}
-		time.Sleep(5 * time.Minute)
-		synctest.Wait()
+		synctest.Sleep(5 * time.Minute)
 		if got := QueueLen(t, n, "db"); got != 1 {
 			t.Errorf("got %d waiters, want only the polled one", got)
 		}
