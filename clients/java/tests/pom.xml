@@ -50,7 +50,7 @@
 		<dependency>
 			<groupId>net.javacrumbs.shedlock</groupId>
 			<artifactId>shedlock-test-support</artifactId>
-			<version>6.6.1</version>
+			<version>6.6.1</version> <!-- no later version is available -->
 			<scope>test</scope>
 		</dependency>
 		<dependency>
@@ -62,7 +62,7 @@
 		<dependency>
 			<groupId>org.xerial</groupId>
 			<artifactId>sqlite-jdbc</artifactId>
-			<version>3.54.1.0</version>
+			<version>3.55.0.0</version>
 			<scope>test</scope>
 		</dependency>
 	</dependencies>

@@ -76,7 +76,6 @@ for file in $(find io -type f ! -name '*.md5' ! -name '*.sha1' ! -name '*.asc');
 	gpg --quiet --verify "$file.asc" "$file"
 	case $file in *-0.0.2.jar) ls "${file%.jar}"-{sources,javadoc}.jar ;; esac
 done`)
-	// Later versions of PomChecker need Maven 3.9, and Debian 12 has 3.8.
 	shell(t, absolute(t, "clients/java"), nil, `mvn --batch-mode --quiet \
-		org.kordamp.maven:pomchecker-maven-plugin:1.7.0:check-maven-central >&2`)
+		org.kordamp.maven:pomchecker-maven-plugin:1.14.0:check-maven-central >&2`)
 }
