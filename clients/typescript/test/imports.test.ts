@@ -1,7 +1,7 @@
 // Checks the import graph of the sources. Type-only imports count too.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { dirname, join, matchesGlob } from "node:path";
 import { it } from "node:test";
 
 /** Returns the source files that a file imports or re-exports from. */
@@ -31,4 +31,14 @@ it("the sources have no import cycle", () => {
 it("the renewal thread does not contain its own source", () => {
 	const files = reachableFrom("src/node/renewal-worker.ts");
 	assert.deepEqual([files.has("src/renewer.ts"), files.has("src/node/renewal-source.ts")], [true, false]);
+});
+
+// Before Bun 1.5, its bundler drops a module that only re-exports CommonJS, and with it the whole package.
+it("the package declares side effects for its wrappers around the CommonJS build", () => {
+	const manifest = readFileSync("../../package.json", "utf8");
+	const { sideEffects } = JSON.parse(manifest) as { sideEffects: string[] };
+	const wrappers = manifest.match(/clients\/[\w/]+\.mjs(?=",)/g)?.filter((file) => file.includes("/dist/")) ?? [];
+
+	assert.ok(wrappers.length > 0);
+	for (const file of wrappers) assert.ok(sideEffects.some((pattern) => matchesGlob(file, pattern)), file);
 });
