@@ -34,6 +34,12 @@ describe("credentials from the environment", () => {
 		assert.throws(() => key("https://a:1", { ...env, DOUBLEDUTCH_SERVER: "https://a:1" }), RefusedError);
 	});
 
+	it("cannot name both an API key and its file, unless an option overrides them", () => {
+		const env = { DOUBLEDUTCH_API_KEY: "secret", DOUBLEDUTCH_API_KEY_FILE: "/nowhere" };
+		assert.throws(() => key(undefined, env), { code: "invalid_field", message: /DOUBLEDUTCH_API_KEY and DOUBLEDUTCH_API_KEY_FILE are both set/ });
+		assert.equal(credentialsFor(undefined, { apiKey: true, ca: false }, env).apiKey(), "");
+	});
+
 	it("are overridden by options", () => {
 		const dir = mkdtempSync(join(tmpdir(), "doubledutch-secrets"));
 		writeFileSync(join(dir, "ca.pem"), "no certificate");
