@@ -11,6 +11,10 @@ package io.github.doubledutch;
  * waiting for may still be running: the claim expires, and the attempt counts as lost. Only a
  * {@link NotDoneException} or a {@link LeaseLostException} from the work is reported at once.
  *
+ * <p>A normal return is also a failed attempt if the work has seen the loss in its claim, if its job
+ * or its cancelled future has interrupted it, or if it returns with the interrupt status set. To let an
+ * attempt finish, close its {@link Job} before you close the client.
+ *
  * @param <E> the exception that it may throw
  */
 @FunctionalInterface

@@ -1,6 +1,7 @@
 package io.github.doubledutch;
 
 import static io.github.doubledutch.SharedServer.await;
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
@@ -20,6 +21,9 @@ import java.util.function.Supplier;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.function.Executable;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 /** What happens to the work of a task, and to its claim, when that claim is lost. In virtual time. */
 @Timeout(60)
@@ -79,6 +83,51 @@ class LostClaimTest {
 
 		assertFalse(Thread.interrupted(), "the caller is still interrupted");
 		assertEquals(List.of("POST /v1/tasks/t"), network.routes());
+	}
+
+	@ParameterizedTest
+	@CsvSource({"isHeld, fail", "remaining, fail", "check, fail", "progress, fail", "token, complete"})
+	void returnBeforeTheInterruptFailsOnlyIfTheWorkHasSeenTheLoss(String look, String report) {
+		SkippingClock clock = new SkippingClock();
+		Executable once = () -> network.client("http://a").clock(clock).build().once("t", claim -> {
+			claim.renewer.stop(); // stands for a timer that has not fired yet
+			clock.skip(Duration.ofMinutes(1));
+			return switch (look) {
+				case "isHeld" -> claim.isHeld();
+				case "remaining" -> claim.remaining().isZero();
+				case "check" -> assertThrows(LeaseLostException.class, claim::check).getMessage();
+				case "progress" -> assertThrows(LeaseLostException.class, () -> claim.progress("half")).getMessage();
+				default -> claim.token();
+			};
+		});
+
+		if (report.equals("fail")) assertThrows(LeaseLostException.class, once);
+		else assertDoesNotThrow(once);
+		assertEquals(List.of("POST /v1/tasks/t", "POST /v1/tasks/t/" + report), network.routes());
+	}
+
+	@Test
+	void returnWithTheInterruptStatusSetLeavesAnAtMostOnceTaskUnknown() {
+		assertThrows(InterruptedCallException.class, () -> task.atMostOnce().once(() -> Thread.currentThread().interrupt()));
+
+		assertTrue(Thread.interrupted());
+		assertEquals(0, count("complete"));
+		assertEquals(true, network.requests.getLast().body().get("unknown"));
+	}
+
+	@Test
+	void returnAfterTheFutureWasCancelledIsNoSuccess() throws Exception {
+		CountDownLatch started = new CountDownLatch(1);
+		CompletableFuture<Done> call = task.onceAsync(claim -> {
+			started.countDown();
+			return assertThrows(InterruptedException.class, new CountDownLatch(1)::await).toString();
+		});
+		started.await();
+
+		call.cancel(true);
+
+		SharedServer.await("the attempt is reported", () -> count("complete") + count("fail") > 0);
+		assertEquals(0, count("complete"));
 	}
 
 	@Test
