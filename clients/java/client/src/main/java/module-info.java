@@ -1,6 +1,5 @@
 /** The Java client of the DoubleDutch lock service. */
 module io.github.doubledutch {
-	requires java.net.http;
 	requires transitive java.sql;
 
 	exports io.github.doubledutch;

@@ -26,8 +26,11 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.FutureTask;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** The client's behaviour under network faults and server restarts. */
 @ExtendWith(WithServer.class)
@@ -63,7 +66,7 @@ class FaultTest {
 
 	@Test
 	void acquireThatArrivesAfterItsRetryAndTheReleaseIsRejected(TestServer server) throws Exception {
-		Transport network = new HttpTransport(60, null, new Proxies(Map.of()), Background::run);
+		Transport network = new HttpTransport(60, null, new Proxies(Map.of()), Background::run, Background.SCHEDULER);
 		CompletableFuture<Request> heldBack = new CompletableFuture<>();
 		Transport holdsBackTheFirstAcquire = (to, request, timeout) -> {
 			boolean isFirst = request.path().equals("/v1/locks/late") && heldBack.complete(request);
@@ -75,6 +78,25 @@ class FaultTest {
 
 		assertEquals("key_spent", JsonObject.read(assertInstanceOf(Reply.Received.class, reply).text()).text("code"));
 		assertEquals(List.of(), server.holders("late"));
+	}
+
+	/** In the first case, the repeated release finds no lease, and that is no loss. */
+	@ParameterizedTest
+	@ValueSource(booleans = {true, false})
+	void releaseThatIsInterruptedInFlightIsRepeated(boolean hasApplied, TestServer server) throws Exception {
+		Lease lease = SharedServer.builder(server).tryTimeout(Duration.ofMinutes(1)).build().lock("interrupted");
+		Fault fault = hasApplied ? server.next(Call.RELEASE).swallowAnswer() : server.next(Call.RELEASE).swallow();
+		FutureTask<Boolean> staysInterrupted = new FutureTask<>(() -> {
+			lease.close();
+			return Thread.interrupted();
+		});
+
+		Thread holder = Thread.ofPlatform().start(staysInterrupted);
+		fault.await();
+		holder.interrupt();
+
+		assertTrue(resultOf(staysInterrupted));
+		assertEquals(List.of(), server.holders("interrupted"));
 	}
 
 	@Test

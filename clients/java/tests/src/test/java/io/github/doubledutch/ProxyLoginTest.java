@@ -3,7 +3,6 @@ package io.github.doubledutch;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
-import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -26,7 +25,6 @@ import org.junit.jupiter.params.provider.ValueSource;
 
 /** A proxy address with a user name and a password. The test plays the proxy. */
 class ProxyLoginTest {
-	private static final String SCHEMES = "jdk.http.auth.tunneling.disabledSchemes";
 	private static final String LOGIN = "Proxy-Authorization: Basic " + Base64.getEncoder().encodeToString("bob:s3cret@+é$".getBytes(UTF_8));
 
 	private final ServerSocket listener = new ServerSocket(0, 10, InetAddress.getByName("127.0.0.1"));
@@ -77,31 +75,34 @@ class ProxyLoginTest {
 
 	@ParameterizedTest
 	@ValueSource(booleans = {false, true})
-	void rejectedTunnelNamesTheJdkSetting(boolean isLongPoll) throws Exception {
+	void passwordIsSentForATunnelAndKeptOutOfTheError(boolean isLongPoll) throws Exception {
 		DoubleDutch dd = connect("https://" + server, Map.of("HTTPS_PROXY", proxy));
 		CompletableFuture<?> result = isLongPoll ? dd.lockAsync("a") : show(dd);
-		assertFalse(rejectRequest().contains(LOGIN));
+
+		List<String> head = rejectRequest();
+		assertEquals("CONNECT " + server + " HTTP/1.1", head.getFirst());
+		assertTrue(head.contains(LOGIN), head.toString());
+
 		String message = assertThrows(CompletionException.class, result::join).getCause().getMessage();
-		assertTrue(message.contains(SCHEMES) && !message.contains("s3cret"), message);
-		assertNull(System.getProperty(SCHEMES));
+		assertTrue(message.contains("password in HTTPS_PROXY") && !message.contains("s3cret"), message);
 	}
 
 	static final class Application {
 		private Application() {}
 
 		public static void main(String[] arguments) {
-			show(connect(arguments[0], Map.of("HTTPS_PROXY", arguments[1]))).join();
+			show(connect(arguments[0], Map.of())).join();
 		}
 	}
 
-	/** Uses another JVM, because the JDK reads the setting only once. */
+	/** Uses another JVM, because the settings would apply to the other tests too. */
 	@Test
-	void passwordOpensATunnelIfTheJdkAllowsIt() throws Exception {
-		Process process = ChildJvm.command(List.of("-D" + SCHEMES + "="), Application.class, "https://" + server, proxy).start();
+	void settingsOfTheJvmApplyWithoutTheVariables() throws Exception {
+		List<String> settings = List.of("-Dhttps.proxyHost=127.0.0.1", "-Dhttps.proxyPort=" + listener.getLocalPort(),
+				"-Dhttp.nonProxyHosts=");
+		Process process = ChildJvm.command(settings, Application.class, "https://" + server).start();
 		try {
-			List<String> head = rejectRequest();
-			assertEquals("CONNECT " + server + " HTTP/1.1", head.getFirst());
-			assertTrue(head.contains(LOGIN), head.toString());
+			assertEquals("CONNECT " + server + " HTTP/1.1", rejectRequest().getFirst());
 		} finally {
 			process.destroyForcibly().waitFor();
 		}

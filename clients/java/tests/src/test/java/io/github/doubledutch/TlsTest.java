@@ -50,10 +50,10 @@ class TlsTest {
 			assertTrue(errorMessage(variables, UnavailableException.class).contains("cannot trust the certificate of " + url));
 			variables.put("DOUBLEDUTCH_CA_CERT", certificate.toString());
 			assertTrue(errorMessage(variables, RefusedException.class).contains("set DOUBLEDUTCH_API_KEY"));
-			assertAuthErrorsLeaveNoThreads(url, certificate);
 			variables.put("DOUBLEDUTCH_API_KEY", "s3cret");
 			DoubleDutch.builder().environment(variables).build().lock("secure").close();
 			assertCaFileIsReloaded(variables, certificate);
+			assertNameWithAnUnderscoreWorks(variables, url);
 			variables.put("DOUBLEDUTCH_SERVER", url + "/other");
 			DoubleDutch named = DoubleDutch.builder(url).environment(variables).build();
 			assertTrue(assertThrows(UnavailableException.class, () -> named.lock("secure")).getMessage()
@@ -65,28 +65,20 @@ class TlsTest {
 		}
 	}
 
-	/** Makes requests without the API key, and fails unless their HTTP clients' threads end. */
-	static final class AuthErrors {
-		private AuthErrors() {}
+	static final class Application {
+		private Application() {}
 
-		public static void main(String[] arguments) throws InterruptedException {
-			Map<String, String> variables = Map.of("DOUBLEDUTCH_SERVER", arguments[0], "DOUBLEDUTCH_CA_CERT", arguments[1]);
-			DoubleDutch dd = DoubleDutch.builder().environment(variables).build();
-			for (int i = 0; i < 10; i++) assertThrows(RefusedException.class, () -> dd.show("secure"));
-			SharedServer.await("the HTTP clients' threads have ended", () -> Thread.getAllStackTraces().keySet().stream()
-					.noneMatch(thread -> thread.getName().startsWith("HttpClient")));
+		public static void main(String[] arguments) {
+			DoubleDutch.connect().lock("secure").close();
 		}
 	}
 
-	/**
-	 * This needs a JVM of its own. In the shared one, the client of an earlier test can start an HTTP
-	 * client at any time, for example for a lease's first renewal. The child collects no garbage,
-	 * because a collection would also end the threads of a client that was never closed.
-	 */
-	private static void assertAuthErrorsLeaveNoThreads(String url, Path certificate) throws Exception {
-		List<String> noCollector = List.of("-XX:+UnlockExperimentalVMOptions", "-XX:+UseEpsilonGC", "-Xlog:disable");
-		ProcessBuilder command = ChildJvm.command(noCollector, AuthErrors.class, url, certificate.toString());
-		command.environment().remove("JAVA_TOOL_OPTIONS"); // it may select another collector
+	/** The certificate names the address. This needs a JVM of its own, which has a hosts file. */
+	private void assertNameWithAnUnderscoreWorks(Map<String, String> variables, String url) throws Exception {
+		Path hosts = Files.writeString(directory.resolve("hosts"), "127.0.0.1 app_locks_1\n");
+		ProcessBuilder command = ChildJvm.command(List.of("-Djdk.net.hosts.file=" + hosts), Application.class);
+		command.environment().putAll(variables);
+		command.environment().put("DOUBLEDUTCH_SERVER", url.replace("127.0.0.1", "app_locks_1"));
 		assertEquals(0, command.start().waitFor());
 	}
 

@@ -1,67 +1,47 @@
 package io.github.doubledutch.wire;
 
 import java.io.IOException;
-import java.net.http.HttpResponse.BodySubscribers;
-import java.nio.ByteBuffer;
-import java.util.List;
-import java.util.Optional;
-import java.util.concurrent.BlockingQueue;
-import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Flow;
-import java.util.concurrent.LinkedBlockingQueue;
-import java.util.concurrent.TimeUnit;
 
-/**
- * Reads a streamed response body line by line. Unlike a reader over the HTTP client's input stream,
- * a blocked read has a timeout, can be interrupted, and ends when another thread closes the stream.
- */
-public final class LineStream implements Flow.Subscriber<String> {
-	/** Holds at most one line. An empty element marks the end of the stream. */
-	private final BlockingQueue<Optional<String>> lines = new LinkedBlockingQueue<>();
-	private final CompletableFuture<Flow.Subscription> subscription = new CompletableFuture<>();
-	/** Completes when the stream has ended, failed or been closed. */
-	final CompletableFuture<Void> ended = new CompletableFuture<>();
+/** Reads a streamed response body line by line. Only one thread may read, but any may close it. */
+public final class LineStream {
+	private final Connection connection;
+	private final ResponseReader response;
+	private final BusyThreads busy;
+	private volatile boolean isClosed;
 
-	static LineStream of(Flow.Publisher<List<ByteBuffer>> body) {
-		LineStream stream = new LineStream();
-		body.subscribe(BodySubscribers.fromLineSubscriber(stream));
-		return stream;
+	LineStream(Connection connection, ResponseReader response, BusyThreads busy) {
+		this.connection = connection;
+		this.response = response;
+		this.busy = busy;
 	}
 
 	/**
-	 * Returns the next line, or throws if the stream ends or is idle for {@code timeout} seconds.
+	 * Returns the next line, or throws if the stream ends or has no line for {@code timeout} seconds.
+	 * An interrupt closes the stream.
 	 */
 	public String readLine(double timeout) throws IOException, InterruptedException {
-		subscription.thenAccept(source -> source.request(1));
-		Optional<String> line = lines.poll((long) (timeout * 1e9), TimeUnit.NANOSECONDS);
-		if (line == null) throw new IOException("the stream has been idle for " + timeout + " s");
-		return line.orElseThrow(() -> new IOException("the stream has ended"));
+		if (isClosed) throw new IOException("the stream is closed");
+
+		double deadline = Clock.SYSTEM.now() + timeout;
+		response.continueFrom(connection.input(new NetworkWait(busy, () -> deadline - Clock.SYSTEM.now())));
+		try {
+			String line = busy.run(response::readBodyLine);
+			if (line == null) throw new IOException("the stream has ended");
+			return line;
+		} catch (InterruptedException e) {
+			close();
+			throw e;
+		}
+	}
+
+	/** Returns whether this side has closed the stream, so that its end says nothing about the server. */
+	public boolean isClosed() {
+		return isClosed;
 	}
 
 	/** Closes the connection and wakes a blocked reader. */
 	public void close() {
-		subscription.thenAccept(Flow.Subscription::cancel);
-		onComplete();
-	}
-
-	@Override
-	public void onSubscribe(Flow.Subscription source) {
-		subscription.complete(source);
-	}
-
-	@Override
-	public void onNext(String line) {
-		lines.add(Optional.of(line));
-	}
-
-	@Override
-	public void onError(Throwable error) {
-		onComplete();
-	}
-
-	@Override
-	public void onComplete() {
-		lines.add(Optional.empty());
-		ended.complete(null);
+		isClosed = true;
+		connection.close();
 	}
 }

@@ -2,17 +2,14 @@ package io.github.doubledutch.wire;
 
 import io.github.doubledutch.values.Addresses;
 import io.github.doubledutch.values.Endpoint;
-import java.io.IOException;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.net.Proxy;
 import java.net.ProxySelector;
-import java.net.SocketAddress;
 import java.net.URI;
 import java.net.UnknownHostException;
 import java.nio.charset.StandardCharsets;
 import java.util.Base64;
-import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
@@ -20,7 +17,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /** Selects a proxy from HTTP_PROXY, HTTPS_PROXY and NO_PROXY, or else from the JVM's settings. */
-public final class Proxies extends ProxySelector {
+public final class Proxies {
 	private static final Pattern ADDRESS =
 			Pattern.compile("(?s)(?<scheme>\\w+://)?(?:(?<user>.*)@)?(?<host>.*)");
 	private static final Pattern ESCAPE = Pattern.compile("%(\\p{XDigit}{2})");
@@ -31,25 +28,19 @@ public final class Proxies extends ProxySelector {
 		this.environment = environment;
 	}
 
-	@Override
-	public List<Proxy> select(URI uri) {
-		Endpoint proxy = proxyFor(uri);
-		if (proxy != null) {
-			return List.of(new Proxy(Proxy.Type.HTTP,
-					InetSocketAddress.createUnresolved(proxy.host(), proxy.port())));
-		}
+	/** Returns the address of the HTTP proxy for a server, or null for a direct connection. */
+	InetSocketAddress select(URI server) {
+		Endpoint proxy = proxyFor(server);
+		if (proxy != null) return InetSocketAddress.createUnresolved(proxy.host(), proxy.port());
 
-		boolean usesEnvironment = !value(variable(uri)).isEmpty() || getDefault() == null;
-		return usesEnvironment ? List.of(Proxy.NO_PROXY) : getDefault().select(uri);
-	}
-
-	@Override
-	public void connectFailed(URI uri, SocketAddress address, IOException error) {
-		// The request fails with the same error.
+		ProxySelector ofJvm = ProxySelector.getDefault();
+		if (ofJvm == null || !value(variable(server)).isEmpty()) return null;
+		Proxy first = ofJvm.select(server).stream().findFirst().orElse(Proxy.NO_PROXY);
+		return first.type() == Proxy.Type.HTTP ? (InetSocketAddress) first.address() : null;
 	}
 
 	/**
-	 * Returns the proxy for a server, or null for a direct connection. Loopback is always direct.
+	 * Returns the proxy that the variables name for a server, or null. Loopback is always direct.
 	 */
 	Endpoint proxyFor(URI server) {
 		String address = value(variable(server));
@@ -71,9 +62,7 @@ public final class Proxies extends ProxySelector {
 
 	/**
 	 * Returns the Proxy-Authorization header for a server, or null if it has no proxy with a user
-	 * name. The JDK omits the header from a CONNECT request unless the application has removed Basic
-	 * from {@code jdk.http.auth.tunneling.disabledSchemes}. That protects the whole JVM, so the
-	 * client leaves it alone.
+	 * name.
 	 */
 	String authorization(URI server) {
 		String address = value(variable(server));

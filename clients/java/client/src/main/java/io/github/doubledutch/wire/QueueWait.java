@@ -26,7 +26,7 @@ public final class QueueWait {
 	private double queueDeadline;
 	/** When the attempt times out, not counting the queue delay. */
 	private double deadline;
-	/** How long a queued request may go without a connection, not counting the queue delay. */
+	/** How long a request may go without a connection, not counting the queue delay. */
 	private double connectTimeout;
 
 	/** The latest ticket, or null. An attempt queues again after a broken connection or a 401. */
@@ -86,7 +86,7 @@ public final class QueueWait {
 	 * Starts the timeouts. A second call, for the copy that follows a 401, keeps the queue deadline.
 	 *
 	 * @param setUpTime how long the attempt has already waited for the client itself, which counts
-	 *     as queue delay. The first TLS pool of a starved JVM takes seconds to create
+	 *     as queue delay. The first TLS configuration of a starved JVM takes seconds to create
 	 */
 	void start(Clock clock, double setUpTime, double timeout, double connectTimeout) {
 		this.clock = clock;
@@ -107,9 +107,7 @@ public final class QueueWait {
 			if (!awaitTurn()) return false;
 
 			// A virtual thread may get a carrier much later. Without a queue, it would have sent by then.
-			double wokeLateBy = clock.now() - next.admittedAt();
-			deadline += wokeLateBy;
-			connectTimeout += wokeLateBy;
+			postpone(clock.now() - next.admittedAt());
 			if (remaining() <= 0) return false;
 
 			if (!mayBeSent) unsentFor = clock.now() - next.enteredAt;
@@ -117,6 +115,12 @@ public final class QueueWait {
 
 		mayBeSent = true;
 		return true;
+	}
+
+	/** Extends the timeouts by a time in which the sending thread could not run. */
+	void postpone(double delay) {
+		deadline += delay;
+		connectTimeout += delay;
 	}
 
 	/** Returns true when the ticket is admitted, and false at the timeout or the queue deadline. */
@@ -141,9 +145,8 @@ public final class QueueWait {
 	double remaining() {
 		double end = deadline + queueDelay();
 
-		// The JDK's own connect timeout starts only at the admission. Without this one, a queued long
-		// poll would take longer than others to leave a silent server.
-		if (ticket.wasQueued() && needsConnection()) {
+		// Without this, a long poll would take longer than others to leave a silent server.
+		if (needsConnection()) {
 			end = Math.min(end, ticket.enteredAt + ticket.queueDelay() + connectTimeout);
 		}
 		return end - clock.now();
