@@ -113,3 +113,43 @@ func TestCertificateIsReloaded(t *testing.T) {
 		expectServed("third", "after Reload")
 	})
 }
+
+func TestInvalidFileWithdrawsTheClientCAs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		if err := peer.MakeCA(dir); err != nil {
+			t.Fatal(err)
+		}
+		p := pair{t, dir, filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"), time.Now()}
+		p.write("server")
+		caFile := filepath.Join(dir, "ca.pem")
+		valid, err := os.ReadFile(caFile)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, err := LoadCertificate(p.cert, p.key, caFile, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		original := c.Config().ClientCAs
+		for i, step := range []struct {
+			contents []byte
+			wait     time.Duration
+			want     *x509.CertPool
+		}{
+			{valid[:100], 9 * time.Second, original},
+			{valid[:100], time.Second, x509.NewCertPool()}, // not nil, which means the system's CAs
+			{valid, time.Second, original},
+		} {
+			if err := os.WriteFile(caFile, step.contents, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			c.CheckClientCAs()
+			time.Sleep(step.wait)
+			if !c.Config().ClientCAs.Equal(step.want) {
+				t.Errorf("step %d: a new connection gets the wrong CAs", i)
+			}
+		}
+	})
+}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
@@ -53,7 +54,7 @@ func TestSIGHUPReloadsCertificateAndAPIKey(t *testing.T) {
 
 	// An empty key file is an error, and must not turn authentication off.
 	save(apiKey, "")
-	r.sendSIGHUP("the old ones stay in use", 1)
+	r.sendSIGHUP("cannot reload all certificates and keys", 1)
 	ping(exitcode.OK, newCert, "second")
 	ping(exitcode.Failure, newCert, "")
 	if code := r.stop(syscall.SIGTERM); code != exitcode.OK {
@@ -88,7 +89,7 @@ func TestClientsGetThePeerCertificateOnlyIfThePortsShareItsFile(t *testing.T) {
 	shared := start("node")
 	install("other/n1-key.pem", "node/n1-key.pem")
 	install("other/n1.pem", "node/n1.pem")
-	shared.sendSIGHUP("the old ones stay in use", 1)
+	shared.sendSIGHUP("cannot reload all certificates and keys", 1)
 	shared.client("ping", "--ca-cert", path("node/ca.pem")).check(exitcode.OK, "ready")
 
 	// Once the node trusts that CA, clients get the new certificate.
@@ -129,4 +130,42 @@ func TestSIGHUPWithNothingToReload(t *testing.T) {
 	r := startServer(t, doubledutch(t, "--volatile"))
 	r.sendSIGHUP("reloaded certificates and keys after SIGHUP", 1)
 	r.client("ping").check(exitcode.OK, "ready")
+}
+
+// No connection prompts the server to look at the file.
+func TestQuietServerWithdrawsClientCAsWhoseFileIsInvalid(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	path := func(name string) string { return filepath.Join(dir, name) }
+	doubledutch(t, "cluster", "certs", dir, "n1", "worker").check(exitcode.OK, "")
+	cas, err := os.ReadFile(path("ca.pem"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	clientCA := tempFile(t, string(cas))
+	save := func(contents []byte) {
+		t.Helper()
+		if err := os.WriteFile(clientCA, contents, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	data := dataDirWithTokens(t, &command.AccessToken{Name: "worker", Rights: []string{"lock:*"}, Certificate: "worker"})
+	r := startServer(t, doubledutch(t, "--data-dir", data, "--tls-cert", path("n1.pem"), "--tls-key", path("n1-key.pem"), "--tls-client-ca", clientCA))
+	list := []string{"ls", "--ca-cert", path("ca.pem"), "--tls-client-cert", path("worker.pem"), "--tls-client-key", path("worker-key.pem")}
+	awaitLog := func(text string) {
+		t.Helper()
+		harness.Eventually(t, "the log says "+text, func() bool { return strings.Contains(r.log.String(), text) })
+	}
+	r.client(list...).check(exitcode.OK, "")
+
+	save(cas[:len(cas)/2])
+	awaitLog("withdrew the client CAs")
+	if result := r.client(list...).run(); result.code == exitcode.OK {
+		t.Error("the client certificate still works")
+	}
+
+	save(cas)
+	awaitLog("reloaded the client CAs")
+	r.client(list...).check(exitcode.OK, "")
 }

@@ -40,7 +40,7 @@ func TestInvalidKeyFileDoesNotBlockTheOther(t *testing.T) {
 	}
 }
 
-func TestKeyIsWithdrawnOnceItsFileHasBeenGoneForTheGracePeriod(t *testing.T) {
+func TestKeyIsWithdrawnOnceItsFileHasFailedToLoadForTenSeconds(t *testing.T) {
 	const absent = "(absent)"
 	type step struct {
 		text string
@@ -54,8 +54,8 @@ func TestKeyIsWithdrawnOnceItsFileHasBeenGoneForTheGracePeriod(t *testing.T) {
 		"restored":                 {{absent, time.Minute, ""}, {"old", 0, "old"}},
 		"replaced":                 {{absent, time.Minute, ""}, {"new", 0, "new"}},
 		"back in time, twice":      {{absent, 9 * time.Second, "old"}, {"old", 0, "old"}, {absent, 9 * time.Second, "old"}},
-		"invalid":                  {{"not a key", time.Minute, "old"}},
-		"an access token":          {{"ddt_inherited", time.Minute, "old"}},
+		"invalid":                  {{"# rotated\nnew", 9 * time.Second, "old"}, {"not a key", time.Second, ""}, {"new", 0, "new"}},
+		"an access token":          {{"ddt_inherited", time.Minute, ""}},
 		"invalid after withdrawal": {{absent, time.Minute, ""}, {"not a key", time.Minute, ""}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -88,4 +88,31 @@ func TestKeyIsWithdrawnOnceItsFileHasBeenGoneForTheGracePeriod(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestInvalidSecondaryFileWithdrawsOnlyItsOwnKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir, s := t.TempDir(), &Cmd{}
+		s.APIKeyFile = filepath.Join(dir, "key")
+		s.SecondaryAPIKeyFile = filepath.Join(dir, "next-key")
+		write := func(path, text string) {
+			if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		write(s.APIKeyFile, "current")
+		write(s.SecondaryAPIKeyFile, "leaked")
+		files, err := s.openAPIKeys(slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		write(s.SecondaryAPIKeyFile, "not a key")
+		files.check()
+		time.Sleep(10 * time.Second)
+
+		if got := files.check(); got != (apiKeys{primary: "current"}) {
+			t.Errorf("got %q and %q, want only the primary key", got.primary.Reveal(), got.secondary.Reveal())
+		}
+	})
 }
