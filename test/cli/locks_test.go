@@ -219,6 +219,10 @@ func TestPing(t *testing.T) {
 	if req := <-requests; req.uri != "/readyz" {
 		t.Errorf("ping asked for %s", req.uri)
 	}
+	doubledutch(t, "ping", "--live", "--server", url).check(exitcode.OK, "live\n")
+	if req := <-requests; req.uri != "/healthz" {
+		t.Errorf("ping --live asked for %s", req.uri)
+	}
 	url, _ = fakeServer(t, respondWith(200, "text/html", "<title>Back soon</title>"))
 	doubledutch(t, "ping", "--server", url).checkAtTimeout("--timeout", exitcode.Unavailable, "Back soon")
 	url, _ = fakeServer(t, respondWith(503, "text/plain; charset=utf-8", "The server is not ready yet."))

@@ -162,7 +162,7 @@ type container struct {
 var documentedRun = regexp.MustCompile("`podman (run .*) doubledutch:VERSION`")
 
 // run starts a container on a volume with the documented command plus flags, and waits
-// until it is healthy.
+// until it is healthy and ready.
 func (e *engine) run(t *testing.T, volume string, flags ...string) *container {
 	t.Helper()
 	return e.runWithoutVolume(t, append(flags, "--volume="+volume+":/data")...)
@@ -195,6 +195,7 @@ func (e *engine) runWithoutVolume(t *testing.T, flags ...string) *container {
 		output, _ := e.try("inspect", "--format={{json .State.Healthcheck}}", c.id)
 		t.Fatalf("not healthy with %v: %v\n%s\n%s", flags, err, output, c.log())
 	}
+	c.awaitReady()
 	return c
 }
 

@@ -166,7 +166,7 @@ func (e *engine) startOnHost(t *testing.T, flags ...string) *container {
 func (c *container) awaitReady() {
 	c.t.Helper()
 	err := harness.Poll(harness.HangTimeout, 100*time.Millisecond, func() error {
-		_, err := c.try("exec", c.id, "/bin/doubledutch", "ping")
+		_, err := c.try("exec", c.id, "/bin/doubledutch", "ping", "--insecure-skip-verify")
 		return err
 	})
 	if err != nil {

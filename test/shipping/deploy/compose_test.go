@@ -105,6 +105,15 @@ func (s *composeRunner) isHealthy(c *container) bool {
 
 var healthCheck = regexp.MustCompile(`(?s)HEALTHCHECK .*?CMD \["/bin/doubledutch", "(.*?)"\]`)
 
+// awaitReady waits until the node serves requests, which the health check does not show.
+func (s *composeRunner) awaitReady(c *container) {
+	s.t.Helper()
+	harness.Eventually(s.t, "the node is ready", func() bool {
+		_, code := c.exec(s.t, "ping")
+		return code == 0
+	})
+}
+
 func TestSingleServerComposeRuns(t *testing.T) {
 	t.Parallel()
 	s := newComposeRunner(t, "compose.single.yaml")
@@ -112,6 +121,7 @@ func TestSingleServerComposeRuns(t *testing.T) {
 	c.args = []string{"serve"} // the image's default command
 	c.start(t)
 	harness.Eventually(t, "the server is healthy", func() bool { return s.isHealthy(c) })
+	s.awaitReady(c)
 	if out, code := c.exec(t, "acquire", "db"); code != 0 {
 		t.Errorf("acquire: %d %s", code, out)
 	}
@@ -131,14 +141,12 @@ func TestClusterComposeRuns(t *testing.T) {
 	for _, name := range names {
 		nodes[name] = s.container(name)
 		running[name] = nodes[name].start(t)
+		// Docker Swarm hides a node from its peers until it is healthy, so the first cannot wait for a quorum.
+		harness.Eventually(t, name+" is healthy", func() bool { return s.isHealthy(nodes[name]) })
 	}
-	healthy := func() {
-		t.Helper()
-		for _, name := range names {
-			harness.Eventually(t, name+" is healthy", func() bool { return s.isHealthy(nodes[name]) })
-		}
+	for _, name := range names {
+		s.awaitReady(nodes[name])
 	}
-	healthy()
 	out, code := nodes["n1"].exec(t, "acquire", "db", "--ttl", "1h")
 	if code != 0 {
 		t.Fatalf("acquire: %d %s", code, out)
@@ -155,7 +163,7 @@ func TestClusterComposeRuns(t *testing.T) {
 	}
 	running["n2"].stop(syscall.SIGKILL)
 	running["n2"] = nodes["n2"].start(t)
-	healthy()
+	s.awaitReady(nodes["n2"])
 	if out, code := nodes["n2"].exec(t, "release", "db", key); code != 0 {
 		t.Errorf("release: %d %s", code, out)
 	}
