@@ -27,7 +27,7 @@ func TestMemoryLimitFollowsTheCgroup(t *testing.T) {
 	}
 
 	synctest.Test(t, func(t *testing.T) {
-		followMemoryLimit(t.Context(), slog.New(slog.DiscardHandler), read)
+		followMemoryLimit(t.Context(), slog.New(slog.DiscardHandler), cappedAt(func() uint64 { return 8_000_000_000 }, read))
 
 		for _, step := range []struct {
 			memoryMax string
@@ -37,6 +37,7 @@ func TestMemoryLimitFollowsTheCgroup(t *testing.T) {
 			{"4000000000", 3_520_000_000},
 			{"nonsense", 3_520_000_000},
 			{"2000000000", 1_760_000_000},
+			{"64000000000", 7_040_000_000}, // more than the machine has
 		} {
 			if err := os.WriteFile(file, []byte(step.memoryMax), 0o600); err != nil {
 				t.Fatal(err)
