@@ -58,7 +58,7 @@ var outcomes = map[locktable.Code]Error{
 	},
 	locktable.TooManyLocks: {
 		Code:   CodeTooManyLocks,
-		Detail: "The server has reached its maximum number of locks. Release unused locks, or raise --max-locks.",
+		Detail: "The server has reached its maximum number of locks.",
 	},
 	locktable.TooManyWaiters: {
 		Code:   CodeTooManyWaiters,
@@ -152,6 +152,9 @@ func FromOutcome(outcome *locktable.Outcome) error {
 
 	if outcome.Detail != "" {
 		apiErr.Detail = Sentence(outcome.Detail)
+	}
+	if outcome.Code == locktable.TooManyLocks {
+		apiErr.Detail += " Release unused locks, or raise --max-locks, whose default depends on the server's memory."
 	}
 	return &apiErr
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-func TestOnlyTextAndTasksAreReportedNearTheirLimits(t *testing.T) {
+func TestTextTasksAndLocksAreReportedNearTheirLimits(t *testing.T) {
 	for name, c := range map[string]struct {
 		used map[locktable.Resource]uint64 // of 1,000
 		want string
@@ -18,7 +18,8 @@ func TestOnlyTextAndTasksAreReportedNearTheirLimits(t *testing.T) {
 		"tasks":            {map[locktable.Resource]uint64{locktable.ResourceTasks: 800}, "80% of the limit on task records"},
 		"both":             {map[locktable.Resource]uint64{locktable.ResourceText: 850, locktable.ResourceTasks: 990}, "99% of the limit on task records"},
 		"into the reserve": {map[locktable.Resource]uint64{locktable.ResourceText: 1100}, "110% of the limit on text"},
-		"the others":       {map[locktable.Resource]uint64{locktable.ResourceLocks: 1000, locktable.ResourceClaims: 1000, locktable.ResourceSessions: 1000}, ""},
+		"locks":            {map[locktable.Resource]uint64{locktable.ResourceLocks: 800}, "80% of the limit on locks (--max-locks)"},
+		"the others":       {map[locktable.Resource]uint64{locktable.ResourceClaims: 1000, locktable.ResourceSessions: 1000}, ""},
 	} {
 		view := Cluster{Self: "n1", Members: []Member{{Name: "n1", Voter: true, Leader: true, Reachable: true}}}
 		for resource, used := range c.used {
@@ -30,6 +31,18 @@ func TestOnlyTextAndTasksAreReportedNearTheirLimits(t *testing.T) {
 			t.Errorf("%s: got %+v, want %q", name, found, c.want)
 		case found[0].Kind != NearServerLimit || !found[0].NeedsAction() || !strings.HasPrefix(found[0].Summary, c.want):
 			t.Errorf("%s: got %+v, want an error that starts with %q", name, found[0], c.want)
+		}
+	}
+}
+
+func TestLowLimitOnLocksIsReportedOnlyOnceReached(t *testing.T) {
+	for _, test := range []struct {
+		used, limit uint64
+		findings    int
+	}{{98, 99, 0}, {99, 99, 1}, {80, 100, 1}} {
+		found := nearLimit("cluster", locktable.Capacity{Resource: locktable.ResourceLocks, Used: test.used, Limit: test.limit})
+		if len(found) != test.findings {
+			t.Errorf("%+v: got %+v", test, found)
 		}
 	}
 }

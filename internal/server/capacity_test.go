@@ -5,8 +5,10 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/server"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
@@ -44,6 +46,48 @@ func TestNearLimitIsShownOnlyToReadersOfAllNames(t *testing.T) {
 			if strings.Contains(body, `"kind":"near_server_limit"`) != want {
 				t.Errorf("%s: got %s", caller, body)
 			}
+		}
+	})
+}
+
+func TestFullLockTableNamesItsFlag(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		limits := locktable.DefaultSettings()
+		limits.MaxLocks = 1
+		srv.Apply(command.FromConfigure(&command.Configure{Settings: limits}))
+		srv.Acquire("a")
+
+		detail, _ := srv.Problem(429, apierr.CodeTooManyLocks, "POST", "/v1/locks/b", "")["detail"].(string)
+		if !strings.Contains(detail, "allows 1. ") || !strings.Contains(detail, "--max-locks") || !strings.Contains(detail, "memory") {
+			t.Errorf("got the error %q", detail)
+		}
+		if body := srv.Get("/v1/findings").Body; !strings.Contains(body, "100% of the limit on locks (--max-locks)") {
+			t.Errorf("got the findings %s", body)
+		}
+	})
+}
+
+func TestConnectionsAreReportedNearTheirLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t, func(cfg *server.Config) {
+			cfg.MaxConnections = 100
+			cfg.MaxConnectionsPerIP = -1
+		})
+		for others := 1; others <= 80; others++ {
+			srv.Dial()
+			if others < 79 {
+				continue
+			}
+
+			synctest.Wait()
+			body := srv.Get("/v1/findings").Body
+			if isReported := strings.Contains(body, "of the limit on connections (--max-connections)"); isReported != (others == 80) {
+				t.Errorf("with %d other connections, got the findings %s", others, body)
+			}
+		}
+		if used, limit := srv.Metric("capacity_used", "connections"), srv.Metric("capacity_limit", "connections"); used != 81 || limit != 100 {
+			t.Errorf("the gauges show %v of %v connections", used, limit)
 		}
 	})
 }
