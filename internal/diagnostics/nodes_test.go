@@ -41,7 +41,7 @@ func TestQuorumIsNotReportedLostWhileThereIsALeader(t *testing.T) {
 			{Name: "n1", Voter: true, Reachable: true}, {Name: "n2", Voter: true, Leader: hasLeader}, {Name: "n3", Voter: true},
 		}}
 		for _, f := range view.Analyze(time.Now()) {
-			if f.Kind == NodeUnreachable && strings.Contains(f.Summary, "too few nodes") == hasLeader {
+			if f.Kind == NodeUnreachable && strings.Contains(f.Summary, "n1 reaches too few nodes") == hasLeader {
 				t.Errorf("with a leader: %v: got %q", hasLeader, f.Summary)
 			}
 		}

@@ -23,7 +23,7 @@ func TestClusterStatusCheck(t *testing.T) {
 	url, _ = fakeServer(t, respondWith(200, jsonType, healthyCluster))
 	doubledutch(t, "cluster", "status", "--check", "--server", url).check(exitcode.OK, "leader n1")
 	url, _ = fakeServer(t, respondWith(200, jsonType, strings.Replace(healthyCluster, `"leader":"n1",`, "", 1)))
-	doubledutch(t, "cluster", "status", "--check", "--server", url).check(exitcode.Unavailable, "there is no leader")
+	doubledutch(t, "cluster", "status", "--check", "--server", url).check(exitcode.Unavailable, "n1 knows of no leader")
 }
 
 func TestClusterWaitsForMembers(t *testing.T) {
