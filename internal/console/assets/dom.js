@@ -77,8 +77,8 @@ for (const type of ["pointerup", "pointercancel", "contextmenu", "blur"]) {
 
 /**
  * Replaces the children of parent. Keyboard focus moves to the new element that has the same
- * data-key as the focused one, so that a refresh does not disrupt keyboard navigation. Selected
- * text delays the replacement.
+ * data-key as the focused one, so that a refresh does not disrupt keyboard navigation. Tables
+ * keep their scroll position, and selected text delays the replacement.
  * @param {Element} parent
  * @param {...Child} children
  */
@@ -91,8 +91,12 @@ export function replace(parent, ...children) {
   const active = document.activeElement;
   const focusedKey = active && parent.contains(active) ? active.getAttribute("data-key") : null;
   const index = withKey(parent, focusedKey).findIndex((element) => element === active);
+  const offsets = [...parent.querySelectorAll(".scroll")].map((table) => table.scrollLeft);
 
   parent.replaceChildren(...toContent(children));
+  for (const [i, table] of parent.querySelectorAll(".scroll").entries()) {
+    table.scrollLeft = offsets[i] ?? 0;
+  }
   focusByKey(parent, focusedKey, index);
 }
 
@@ -197,6 +201,10 @@ export function withLinks(text) {
 const invisible =
   /(?! |(?<=\p{Extended_Pictographic})\ufe0f)[\p{Cc}\p{Z}\p{Default_Ignorable_Code_Point}]/gu;
 
+// U+200C is part of Persian spelling. It is visible between two letters that would otherwise join.
+const visibleNonJoiner =
+  /[\u0626\u0628\u062a-\u062e\u0633-\u063a\u0641-\u0647\u064a\u067e\u0686\u06a9\u06af\u06cc]\u200c[\u0622-\u064a\u067e-\u06d3]/;
+
 /** @param {string} character */
 function escapeCharacter(character) {
   const hex = (character.codePointAt(0) ?? 0).toString(16);
@@ -208,7 +216,9 @@ function escapeCharacter(character) {
  * @param {string} text
  */
 export function visibleProse(text) {
-  return text.replace(invisible, escapeCharacter);
+  return text.replace(invisible, (character, i) =>
+    visibleNonJoiner.test(text.slice(i - 1, i + 2)) ? character : escapeCharacter(character),
+  );
 }
 
 /**

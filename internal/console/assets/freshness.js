@@ -3,9 +3,10 @@
 // The page is live only after a refresh in which a quorum confirmed every read. Without a quorum, a
 // node still serves stale reads to some callers and nothing to others. The page then shows the
 // node's last state, or keeps what it had. Either way, it gets a banner and its clocks stop.
-import { ApiError, request } from "./api.js";
+import { ApiError, request, secondsSince } from "./api.js";
 import { h, replace, visibleProse } from "./dom.js";
 import { ticking } from "./format.js";
+import { retryIdentity } from "./identity.js";
 
 /** A node that has not caught up since it started reports an age of centuries. In seconds. */
 const unknownAge = 1e9;
@@ -34,6 +35,8 @@ export function setStatus(text, kind) {
     element.className = "live " + kind;
   }
 }
+
+export const isLive = () => !document.body.classList.contains("stale");
 
 const banner = /** @type {HTMLElement} */ (document.getElementById("notice"));
 const bannerCause = h("span");
@@ -102,6 +105,18 @@ export async function read(path, signal) {
 }
 
 /**
+ * Makes each holder's held_for agree with its since. The server measures it in cluster time, which
+ * stands still during an outage.
+ * @param {import("./types.js").Holder[]} holders
+ * @param {number} [age] of the stale read that returned them, in seconds
+ */
+export function includeOutages(holders, age = 0) {
+  for (const holder of holders) {
+    holder.held_for = Math.max(holder.held_for, secondsSince(holder.since) - age);
+  }
+}
+
+/**
  * Runs one refresh of a view, and shows its outcome.
  * @param {import("./types.js").Refresh} refresh
  * @param {AbortSignal} signal
@@ -120,6 +135,7 @@ export async function refreshAndReport(refresh, signal) {
   currentAt = started;
   banner.hidden = true;
   setStatus("live", "good");
+  retryIdentity();
 }
 
 /**

@@ -8,6 +8,8 @@ let rights = null;
 let latestCall = 0;
 /** Whether the server has named the caller, who may have a client certificate and no secret. */
 let isNamed = false;
+/** Whether the latest call of loadIdentity has ended without learning who the caller is. */
+let hasFailed = false;
 
 /** Forgets the caller, and reports whether the server had named one. */
 export function forgetIdentity() {
@@ -23,6 +25,7 @@ export function forgetIdentity() {
 export async function loadIdentity() {
   latestCall++;
   const call = latestCall;
+  hasFailed = false;
 
   /** @type {import("./types.js").Self | null} */
   let self = null;
@@ -33,6 +36,7 @@ export async function loadIdentity() {
   }
   if (call !== latestCall) return;
 
+  hasFailed = self === null;
   rights = self?.rights ?? null;
   isNamed ||= Boolean(self?.identity);
   const who = describeCaller(self);
@@ -46,6 +50,11 @@ export async function loadIdentity() {
   }
 
   dispatchEvent(new Event("identitychange"));
+}
+
+/** Call it when the server responds again. */
+export function retryIdentity() {
+  if (hasFailed) void loadIdentity();
 }
 
 /** @param {import("./types.js").Self | null} self */

@@ -170,3 +170,23 @@ test("a force-release says in plain words that the holder has changed", async (t
 	await idle(page);
 	assert.match(await dialog.getByRole("status").innerText(), /^Nothing was changed, because this holder has already released or lost the lock\./);
 });
+
+test("a handover needs a waiter, and the holder's lock key", async (t) => {
+	const server = await serve(t);
+	const { key } = await server.acquire("db", { owner: "writer", ttl: 600 });
+	const page = await open(t, server.url + "/#/lock/db", { expectedErrors: /40\d/ });
+	await page.getByRole("button", { name: "Ask to release…" }).waitFor();
+	assert.equal(await page.getByRole("button", { name: "Hand over…" }).count(), 0);
+
+	const waiting = server.acquire("db", { owner: "next", ttl: 600, wait: 600 });
+	await page.getByRole("button", { name: "Hand over…" }).click();
+	const field = page.getByLabel("The current holder's lock key");
+	await field.fill("x".repeat(key.length));
+	await field.press("Enter");
+	await page.getByText("Nothing was changed, because this is not the holder's lock key.").waitFor();
+
+	await field.fill(key);
+	await field.press("Enter");
+	await page.getByText("next now holds the lock.").waitFor();
+	assert.equal((await waiting).http, 200);
+});

@@ -1,7 +1,11 @@
 // Tests that the console never shows old data as live.
 import assert from "node:assert/strict";
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { after, test } from "node:test";
-import { apiKey, closeBrowser, cluster, idle, nextRefresh, open, serve, status } from "./harness.js";
+import { setTimeout as sleep } from "node:timers/promises";
+import { addCleanup, apiKey, closeBrowser, cluster, idle, nextRefresh, open, serve, Server, signIn, status } from "./harness.js";
 import { leaderOf, runTask } from "./incident.js";
 import { checkQuorumLoss } from "./quorum.js";
 
@@ -72,4 +76,74 @@ test("the page of a task that was forgotten says that there is no such task", as
 	await nextRefresh(page);
 	assert.match(await page.locator("main").innerText(), /^report\s+No such task\. The server has no record of it\.$/);
 	assert.equal(await status(page), "live");
+});
+
+// The node cannot tell whether its peers are down, or are serving without it.
+test("a node that cannot reach its peers speaks only for itself", async (t) => {
+	const nodes = await cluster(t);
+	await leaderOf(nodes);
+	await Promise.all(nodes.slice(1).map((node) => node.stop("SIGKILL")));
+	const page = await open(t, nodes[0].url + "/#/cluster", { expectedErrors: /503/ });
+
+	const summary = page.locator("main p.bad", { hasText: /too few/i });
+	assert.equal(await summary.innerText(), "This node knows of no leader, so it grants no locks. " +
+		"The nodes that it cannot reach may still be serving. This node reaches too few working nodes for a quorum.");
+	assert.deepEqual(await page.locator('[data-label="Replication lag"]').allInnerTexts(), ["–", "–", "–"]);
+
+	await page.getByRole("link", { name: "Locks", exact: true }).click();
+	assert.match(await page.getByRole("row", { name: "Node unreachable n2" }).innerText(), /n1 reaches too few nodes for a quorum/);
+});
+
+test("the time for which a lock was held includes an outage", async (t) => {
+	const dir = await mkdtemp(join(tmpdir(), "console-"));
+	addCleanup(t, () => rm(dir, { recursive: true }));
+	const server = new Server("--data-dir", dir);
+	addCleanup(t, () => server.stop("SIGKILL"));
+	await server.start();
+	const { key } = await server.acquire("db", { ttl: 600 });
+	const granted = Date.now();
+	await server.stop();
+	await sleep(4000);
+	await server.start();
+
+	const page = await open(t, server.url, { clock: Date.now() });
+	for (const [view, table] of [["", "Locks"], ["lock/db", "Holders"], ["lock/db", "Past leases"]]) {
+		const least = (Date.now() - granted) / 1000 - 2; // the page rounds the server's clock and the result down
+		if (table === "Past leases") await server.release("db", key);
+		await page.goto(`${server.url}/#/${view}`);
+		await nextRefresh(page);
+
+		const shown = await page.getByRole("table", { name: table }).locator('[data-label="Held for"]').innerText();
+		const [, minutes = 0, seconds] = /^(?:(\d+)m)?([\d.]+)s$/.exec(shown);
+		assert.ok(60 * minutes + Number(seconds) >= least, `${table} shows ${shown}, want at least ${least}s`);
+	}
+});
+
+test("a page that was loaded without a quorum learns the access token's name later", async (t) => {
+	const server = await serve(t, "--api-key", apiKey);
+	const { secret } = await server.request("POST", "/v1/tokens/on-call", { rights: ["read:*"] });
+	const page = await open(t, server.url + "/#/tasks", { clock: Date.now(), expectedErrors: /401|503/ });
+	await signIn(page, secret);
+	await page.route("**/v1/**", unavailable);
+	await page.reload();
+	await page.getByText("Signed in", { exact: true }).waitFor();
+
+	await page.unroute("**/v1/**");
+	await nextRefresh(page);
+	assert.match(await page.locator("#identity").innerText(), /Signed in as on-call/);
+});
+
+test("a search that cannot be sent does not keep the old rows", async (t) => {
+	const server = await serve(t);
+	await server.acquire("db", { ttl: 600 });
+	await runTask(server, "report", {}, "complete");
+
+	for (const view of ["", "tasks"]) {
+		const page = await open(t, `${server.url}/#/${view}`, { clock: Date.now(), expectedErrors: /ERR_/ });
+		await page.locator(".stack").waitFor();
+		await page.route("**/v1/**", (route) => route.abort());
+		await nextRefresh(page);
+		await page.getByLabel("Name starts with").fill("other");
+		assert.equal(await page.locator(".stack").count(), 0, "#/" + view);
+	}
 });

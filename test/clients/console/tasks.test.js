@@ -162,6 +162,30 @@ test("a job that awaits its retry says so, and offers that retry", async (t) => 
 	await page.getByRole("img", { name: "1 of 1 run succeeded" }).waitFor();
 });
 
+test("the task list can settle a job that awaits its retry", async (t) => {
+	const server = await serve(t), job = { every: year, retry_delay: 3000 };
+	await runTask(server, "report", job, "fail");
+	const page = await open(t, server.url + "/#/tasks");
+	assert.match(await page.getByRole("row", { name: "report" }).innerText(), /Settle…/);
+	await settle(page, "retry");
+	await page.getByText("The task can be claimed again.").waitFor();
+	await runTask(server, "report", job, "complete");
+});
+
+test("Settle applies to the run that the card names, even after a failed manual run", async (t) => {
+	const server = await serve(t), job = { every: year, max_attempts: 1 };
+	await runTask(server, "report", job, "fail");
+	await server.request("POST", "/v1/tasks/report/trigger", {});
+	await runTask(server, "report", job, "fail");
+	const page = await open(t, server.url + "/#/task/report");
+	await page.getByText("To retry the run scheduled for").first().waitFor();
+
+	await settle(page, "done");
+	await page.getByText("The task is done.").waitFor();
+	const { runs } = await server.request("GET", "/v1/tasks/report/history");
+	assert.deepEqual(runs.map((run) => [run.triggered_by ? "manual" : "scheduled", run.outcome]), [["manual", "failed"], ["scheduled", "succeeded"]]);
+});
+
 test("an unknown run can be settled after a later success", async (t) => {
 	const server = await serve(t), job = { every: year, at_most_once: true };
 	await runTask(server, "report", job, "fail", { unknown: true });
