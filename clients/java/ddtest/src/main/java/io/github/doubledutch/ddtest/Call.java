@@ -8,8 +8,12 @@ public enum Call {
 	ANY(".*"),
 	/** An acquire of one or several locks. */
 	ACQUIRE("POST /v1/locks(/[^/]+)?"),
-	/** A renewal of a lease, a session or a task claim. */
-	RENEW("POST /v1/((locks|sessions|tasks)/[^/]+|holds)/renew"),
+	/**
+	 * A renewal of a lease, a session or a task claim. One request can renew several. If a fault is
+	 * for the name of only some, those get the result {@code unavailable} without triggering it, and
+	 * the client then sends them alone. A fault for one lease therefore never harms another.
+	 */
+	RENEW("POST /v1/(((locks|sessions|tasks)/[^/]+|holds)/)?renew"),
 	/** A release of a lease, a queue position or a session. */
 	RELEASE("DELETE /v1/(holds|(locks|sessions)/[^/]+)"),
 	/** A request to claim a task. */

@@ -32,7 +32,7 @@ public final class Fault {
 
 	/** Applies the fault if the request matches, and returns whether it did. */
 	boolean apply(Exchange exchange) throws IOException, InterruptedException {
-		boolean matches = call.matches(exchange) && (name == null || name.equals(exchange.name()));
+		boolean matches = call.matches(exchange) && (name == null || exchange.matchOrWithhold(name));
 		// Of several concurrent requests, only the one that removes a one-time fault triggers it.
 		if (!matches || (once && !active.remove(this))) return false;
 
