@@ -53,8 +53,8 @@
 //
 // # Overload
 //
-// The client protects its leases, and the cluster, from a surge of its own acquires. Its renewals
-// keep a connection to themselves, which an overloaded server serves first. That needs a direct
+// The client protects its leases, and the cluster, from a surge of its own acquires. It renews them
+// together, on connections of their own, which an overloaded server serves first. That needs a direct
 // connection, so it does not apply with [WithHTTPClient] or an HTTP proxy.
 //
 // The client also limits its new acquires in flight. While the cluster is healthy, that can delay a

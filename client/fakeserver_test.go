@@ -76,6 +76,9 @@ func (s *fakeServer) serve(ctx context.Context, method, path, lockKey string, bo
 	s.mu.Lock()
 	s.seen = append(s.seen, method+" "+path)
 	s.mu.Unlock()
+	if path == renewPath {
+		return s.renewAll(body)
+	}
 	rest, ok := strings.CutPrefix(path, "/v1/locks/")
 	if !ok {
 		return problemResponse(404, "not_found")
@@ -277,6 +280,28 @@ func (s *fakeServer) park(ctx context.Context, name string, l *fakeLock, p *fake
 			}}
 		}
 	}
+}
+
+// subjectsIn returns the elements of a request to renewPath.
+func subjectsIn(body []byte) []subject {
+	var request struct{ Renewals []subject }
+	_ = json.Unmarshal(body, &request)
+	return request.Renewals
+}
+
+// renewAll adds "renew" and the lock's name to the requests seen, for each element.
+func (s *fakeServer) renewAll(body []byte) fakeResponse {
+	var results []any
+	for _, element := range subjectsIn(body) {
+		s.mu.Lock()
+		s.seen = append(s.seen, "renew "+element.Lock)
+		s.mu.Unlock()
+
+		result := s.renew(element.Lock, element.Key)
+		result.body.(map[string]any)["status"] = result.status
+		results = append(results, result.body)
+	}
+	return fakeResponse{200, map[string]any{"results": results}}
 }
 
 func (s *fakeServer) renew(name, key string) fakeResponse {

@@ -56,7 +56,7 @@ func (test deadlineCase) check(t *testing.T, b *fixture) {
 
 	for _, renewal := range test.Renewals {
 		advanceTo(renewal.Received)
-		lease.renewals.extend(instant(renewal.Sent.duration()), &grantResponse{TTL: test.TTL, ExpiresIn: renewal.ExpiresIn})
+		lease.renewal.extend(instant(renewal.Sent.duration()), &grantResponse{TTL: test.TTL, ExpiresIn: renewal.ExpiresIn})
 	}
 	advanceTo(test.At)
 

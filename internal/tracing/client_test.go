@@ -126,13 +126,12 @@ func TestBackgroundRequestsBelongToNoTrace(t *testing.T) {
 
 		sessionPath := "/v1/sessions/" + session.ID()
 		for request, want := range map[string]bool{
-			"POST /v1/locks/db":              true,
-			"DELETE /v1/locks/db":            true,
-			"POST /v1/sessions":              true,
-			"POST /v1/locks/db/renew":        false,
-			"POST " + sessionPath + "/renew": false,
-			"GET /v1/events":                 false,
-			"DELETE " + sessionPath:          false,
+			"POST /v1/locks/db":     true,
+			"DELETE /v1/locks/db":   true,
+			"POST /v1/sessions":     true,
+			"POST /v1/renew":        false,
+			"GET /v1/events":        false,
+			"DELETE " + sessionPath: false,
 		} {
 			if got, _ := recorder.traced.Load(request); got != want {
 				t.Errorf("%s: traced is %v, want %t", request, got, want)

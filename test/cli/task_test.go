@@ -188,12 +188,10 @@ func TestElectionSurvivesARestart(t *testing.T) {
 				w.WriteHeader(503)
 				return
 			case 2:
-				_, _ = io.WriteString(w, `{"expires_in":30}`)
+				_, _ = io.WriteString(w, `{"results":[{"status":200,"expires_in":30}]}`)
 				return
 			}
-			w.Header().Set("Content-Type", problemType)
-			w.WriteHeader(404)
-			_, _ = io.WriteString(w, `{"code":"not_held","detail":"The lease has expired."}`)
+			_, _ = io.WriteString(w, `{"results":[{"status":404,"code":"not_held","detail":"The lease has expired."}]}`)
 			return
 		}
 		_, _ = io.WriteString(w, `{"name":"scheduler","key":"`+r.Header.Get(requestKeyHeader)+`","token":7,"ttl":0.3,"expires_in":30}`)

@@ -3,12 +3,15 @@
 package run
 
 import (
+	"bytes"
 	"fmt"
+	"io"
 	"log"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"path"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -63,7 +66,7 @@ func expireDuring(t *testing.T, address, first, second string, ttl time.Duration
 		switch {
 		case r.Method == http.MethodPost && r.URL.Path == second:
 			expire()
-		case r.URL.Path == first+"/renew" && down.Load():
+		case down.Load() && renews(r, first):
 			w.WriteHeader(http.StatusBadGateway)
 			return
 		}
@@ -71,4 +74,15 @@ func expireDuring(t *testing.T, address, first, second string, ttl time.Duration
 	}))
 	t.Cleanup(proxy.Close)
 	return proxy.Listener.Addr().String()
+}
+
+// renews reports whether r renews the lock or task at the given path, alone or among others.
+func renews(r *http.Request, lease string) bool {
+	if r.URL.Path != "/v1/renew" {
+		return r.URL.Path == lease+"/renew"
+	}
+
+	body, _ := io.ReadAll(r.Body)
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	return bytes.Contains(body, []byte(`"`+path.Base(lease)+`"`))
 }

@@ -181,16 +181,17 @@ func TestWritesFollowTheLeader(t *testing.T) {
 }
 
 // A search costs handshakes, which a cluster cannot spare when all its clients reconnect.
-func TestOnlyBusyHolderSearchesForTheLeader(t *testing.T) {
+func TestOnlyBusyClientSearchesForTheLeader(t *testing.T) {
 	for _, test := range []struct {
 		name       string
 		leases     int
-		waits      bool
+		waiters    int
 		wantSearch bool
 	}{
 		{name: "one lease", leases: 1},
-		{name: "a waiter", waits: true},
-		{name: "many leases", leases: 200, wantSearch: true},
+		{name: "many leases", leases: 200},
+		{name: "a waiter", waiters: 1},
+		{name: "many waiters", waiters: 20, wantSearch: true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -200,8 +201,8 @@ func TestOnlyBusyHolderSearchesForTheLeader(t *testing.T) {
 				for i := range test.leases {
 					must[*client.Lease](t)(c.Lock(within(t), strconv.Itoa(i)))
 				}
-				if test.waits {
-					must[*client.Lease](t)(newTap(t, s, s.Leader()).Lock(within(t), "held"))
+				must[*client.Lease](t)(newTap(t, s, s.Leader()).Lock(within(t), "held"))
+				for range test.waiters {
 					go func() { _, _ = c.Lock(t.Context(), "held") }()
 				}
 				time.Sleep(afterInterval)

@@ -31,11 +31,3 @@ func (s *idleConns) closeOlder(cutoff time.Time) int {
 	*s = slices.Delete(*s, 0, closed)
 	return closed
 }
-
-// oldest returns when the oldest connection became idle, or the current time if there is none.
-func (s *idleConns) oldest() time.Time {
-	if len(*s) == 0 {
-		return time.Now()
-	}
-	return (*s)[0].idleSince
-}

@@ -38,6 +38,7 @@ var runnerFields = map[string][]string{
 
 	"rotate":              {},
 	"revoke":              {},
+	"restrict":            {"name"},
 	"end_sessions":        {},
 	"store_secret":        {},
 	"renew_certificate":   {"server"},

@@ -14,7 +14,6 @@ func init() {
 		exempt := map[string]string{"sessions/own key": "a lock in a session cannot have a lock key of the application"}
 		if variant == "asyncio" {
 			exempt["max_hold/failure of a hung task"] = "the cancelled function may have left work running in a pool"
-			exempt["surge/release"] = "releases stay in the application's event loop"
 		} else {
 			exempt["readiness/close aborts"] = "the probe's daemon thread ends with its timeout"
 		}

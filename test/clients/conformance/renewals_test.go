@@ -13,7 +13,10 @@ import (
 // This file has what the proxy knows about POST /v1/renew. It records one response for each element,
 // as if that had been its single request. A scenario can so wait for the status 409 of a renewal.
 
-const renewPath = "/v1/renew"
+const (
+	renewPath        = "/v1/renew"
+	renewedForAnHour = `{"status":200,"ttl":3600,"expires_in":3600}`
+)
 
 // A renewal is one element of the request.
 type renewal struct{ Lock, Task, Session string }

@@ -10,6 +10,5 @@ import (
 
 func init() {
 	start := func(t *testing.T, env []string) transport { return startProcess(t, drivers.TypeScript(t), env) }
-	exempt := map[string]string{"surge/release": "releases stay in the application's event loop"}
-	register(driver{name: "typescript", actsAsApplication: true, start: start, exempt: exempt})
+	register(driver{name: "typescript", actsAsApplication: true, start: start})
 }

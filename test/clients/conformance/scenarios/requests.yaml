@@ -37,7 +37,7 @@
     - {op: acquire, lock: $a, ttl: 9, lease: l}
     - {op: responded, method: POST, path: /renew, status: 200}
     - {op: release, lease: l}
-    - {op: requests, want: {sent: [POST /v1/locks/$a, POST /v1/locks/$a/renew, DELETE /v1/locks/$a]}}
+    - {op: requests, want: {sent: [POST /v1/locks/$a, POST /v1/renew, DELETE /v1/locks/$a]}}
 
 - name: renewal of a session
   idle: true
@@ -48,7 +48,7 @@
     - {op: responded, method: GET, status: 200}
     - {op: end_session, session: s}
     - op: requests
-      want: {sent: [POST /v1/sessions, POST /v1/locks/$a, POST /v1/sessions/ID/renew, GET /v1/sessions/ID, DELETE /v1/sessions/ID]}
+      want: {sent: [POST /v1/sessions, POST /v1/locks/$a, POST /v1/renew, GET /v1/sessions/ID, DELETE /v1/sessions/ID]}
 
 - name: renewal by the first name
   forms: [names, any]
@@ -56,9 +56,9 @@
   timed: true
   steps:
     - {op: acquire, lock: $gpu/0, ttl: 9, lease: l}
-    - {op: responded, method: POST, path: /renew, status: 200}
+    - {op: responded, method: POST, path: $gpu/0/renew, status: 200}
     - {op: release, lease: l}
-    - {op: requests, want: {sent: [POST /v1/locks, POST /v1/locks/$gpu/0/renew, DELETE /v1/locks/$gpu/0]}}
+    - {op: requests, want: {sent: [POST /v1/locks, POST /v1/renew, DELETE /v1/locks/$gpu/0]}}
 
 - name: renewal of a pool by the granted name
   idle: true
@@ -66,9 +66,9 @@
   steps:
     - {op: rival, name: $a}
     - {op: acquire, any: [$a, $b], ttl: 9, lease: l}
-    - {op: responded, method: POST, path: /renew, status: 200}
+    - {op: responded, method: POST, path: $b/renew, status: 200}
     - {op: release, lease: l}
-    - {op: requests, want: {sent: [POST /v1/locks, POST /v1/locks/$b/renew, DELETE /v1/locks/$b]}}
+    - {op: requests, want: {sent: [POST /v1/locks, POST /v1/renew, DELETE /v1/locks/$b]}}
 
 - name: multi-lock in a session
   steps:

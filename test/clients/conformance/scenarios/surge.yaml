@@ -1,6 +1,6 @@
-# Renewals keep their own connection: see RULES.md. During the fault "surge", a node serves only renewals
-# and releases, and only on connections that have carried a renewal before. A lease that is valid after
-# a surge of one TTL has been renewed during it.
+# The keeper has its own connections. During the fault "surge", a node serves only renewals and releases,
+# and only on connections that have carried a renewal before. A lease that is valid after a surge of one
+# TTL has been renewed during it.
 #
 # Each scenario first waits for two renewals, because an event loop may make the first one while its
 # renewal thread starts. The other servers have no leader until then, so that the client starts on the first.
@@ -52,8 +52,8 @@
     - {op: check, lease: l}
     - {op: end_session, session: s}
 
-# The second lease is granted just after a renewal of the first, so the two are due together. One gets
-# the only reserved connection. The other connects and times out, and must then retry on the reserved one.
+# The second lease is granted just after a renewal of the first, so the two are due together. There is only
+# one connection that works, at only one of the nodes.
 - name: renewals that coincide share the connection
   servers: [healthy, no_leader, no_leader]
   idle: true
@@ -70,14 +70,3 @@
     - {op: fault_over, after: 12}
     - {op: check, lease: a}
     - {op: check, lease: b}
-
-- name: release of a renewed lease takes the connection
-  idle: true
-  timed: true
-  steps:
-    - {op: acquire, lock: $a, ttl: 9, wait: 60, lease: l}
-    - *renewed
-    - {op: pause, after: 0.5} # until the client has read the response
-    - {op: fault, kind: surge}
-    - {op: release, lease: l}
-    - {op: state, name: $a, want: {held: false}}

@@ -1,0 +1,31 @@
+package cmdutil
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+)
+
+// routeWarnings is a log handler that prints only the client library's warning about a route, such
+// as the one for renewals, that a server or a proxy rejects. The commands report losses themselves.
+type routeWarnings struct{ console *Console }
+
+func (h routeWarnings) Enabled(_ context.Context, level slog.Level) bool {
+	return h.console != nil && level >= slog.LevelWarn
+}
+
+func (h routeWarnings) Handle(_ context.Context, record slog.Record) error {
+	values := map[string]string{}
+	for attr := range record.Attrs {
+		values[attr.Key] = attr.Value.String()
+	}
+
+	if route := values["route"]; route != "" {
+		h.console.PrintMessage([]string{fmt.Sprintf(
+			"cannot renew at %s; every server and proxy must accept %s: %s", values["endpoint"], route, values["error"])})
+	}
+	return nil
+}
+
+func (h routeWarnings) WithAttrs([]slog.Attr) slog.Handler { return h }
+func (h routeWarnings) WithGroup(string) slog.Handler      { return h }
