@@ -29,7 +29,7 @@ type endpoint struct {
 // client share it, so that only one of them loses time on an endpoint that is down.
 type balancer struct {
 	clock  *clock
-	leader atomic.Pointer[endpoint] // where writes go first, or nil; see leader.go
+	leader atomic.Pointer[endpoint] // where writes go first, or nil; see call_leader.go
 
 	mu         sync.Mutex // guards the fields below and the state of the endpoints
 	endpoints  []*endpoint
