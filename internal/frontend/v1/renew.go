@@ -114,6 +114,9 @@ func (s *Frontend) renewAll(call *call) error {
 		}
 		call.Buf = s.appendRenewalResult(call.Buf, renewals[i], &batch[i])
 		s.config.CountRenewal(resultLabel(batch[i].Err))
+		if batch[i].Err == nil {
+			call.NoteRenewal()
+		}
 	}
 	call.Buf = append(call.Buf, "]}"...)
 	return call.JSON(http.StatusOK)

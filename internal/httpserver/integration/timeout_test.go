@@ -2,11 +2,13 @@ package integration_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
@@ -165,6 +167,59 @@ func TestIdleTimeoutShrinksWhenConnectionsAreScarce(t *testing.T) {
 			t.Errorf("with room, a silent connection was closed after %v", took)
 		}
 	}, func(c *server.Config) { c.MaxConnections = 8 })
+}
+
+// In an overload, a holder whose connection was closed would get no other one in time.
+func TestScarcitySparesTheConnectionOfARenewal(t *testing.T) {
+	post := func(path, body string) string {
+		return fmt.Sprintf("POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s",
+			path, len(body), body)
+	}
+	lock, task, session := `{"key":"`+servertest.Key(1)+`"}`, `{"key":"`+servertest.Key(2)+`"}`, servertest.Key(3)
+	unknown := `{"session":"` + servertest.Key(4) + `"}`
+	renewal := post("/v1/locks/a/renew", lock)
+
+	for name, test := range map[string]struct {
+		requests []string
+		isSpared bool
+	}{
+		"a lock":               {[]string{renewal}, true},
+		"a lock key":           {[]string{post("/v1/holds/renew", lock)}, true},
+		"a task":               {[]string{post("/v1/tasks/t/renew", task)}, true},
+		"a session":            {[]string{post("/v1/sessions/"+session+"/renew", "")}, true},
+		"one of several":       {[]string{post("/v1/renew", `{"renewals":[{"session":"`+session+`"},`+unknown+`]}`)}, true},
+		"beside the fast path": {[]string{post("/v1/locks/a/renew", lock+strings.Repeat(" ", 5000))}, true},
+
+		"a failed renewal":          {[]string{post("/v1/locks/b/renew", lock)}, false},
+		"none of several":           {[]string{post("/v1/renew", `{"renewals":[`+unknown+`]}`)}, false},
+		"a request after a renewal": {[]string{renewal, askFirst}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				srv := servertest.Start(t, func(c *server.Config) { c.MaxConnections = 8 })
+				setUp := srv.Dial()
+				servertest.RoundTrip(t, setUp, post("/v1/locks/a", lock))
+				servertest.RoundTrip(t, setUp, post("/v1/tasks/t", task))
+				servertest.RoundTrip(t, setUp, post("/v1/sessions", `{"id":"`+session+`"}`))
+				for range 5 {
+					srv.Dial()
+				}
+
+				holder := srv.Dial()
+				_ = holder.SetDeadline(time.Time{})
+				for _, request := range test.requests {
+					servertest.RoundTrip(t, holder, request)
+				}
+				want := netutil.HurriedTimeout
+				if test.isSpared {
+					want = httpserver.IdleTimeout
+				}
+				if took := silentFor(holder); took < want || took > want+time.Second {
+					t.Errorf("the connection was closed after %v, want %v", took, want)
+				}
+			})
+		})
+	}
 }
 
 // silentFor returns how long the server takes to close an idle connection.
