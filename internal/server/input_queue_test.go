@@ -112,7 +112,7 @@ func TestRenewalsSkipTheInputQueueAfterLeavingTheFastPath(t *testing.T) {
 	})
 }
 
-// The fast path reads only 4 KiB, and net/http queues what it reads from a new connection.
+// The fast path reads only 4 KiB, so net/http serves this request.
 func TestLargeFirstRenewalSkipsTheInputQueue(t *testing.T) {
 	requireFastPath(t)
 	element := `{"lock":"held","key":"` + servertest.Key(1) + `"}`
@@ -136,6 +136,66 @@ func TestLargeFirstRenewalSkipsTheInputQueue(t *testing.T) {
 			t.Errorf("the renewals took %v while the queue stalled for 1s", took)
 		}
 		time.Sleep(time.Second)
+	})
+}
+
+// slowProbe makes each round of the input queue take this long.
+type slowProbe time.Duration
+
+func (p slowProbe) Wait() { time.Sleep(time.Duration(p)) }
+func (slowProbe) Close()  {}
+
+func TestOnlyHTTP2WaitsInTheInputQueueByTheByte(t *testing.T) {
+	requireFastPath(t)
+	// A round outlasts the time that a client has for its body while connections are scarce.
+	const round = netutil.HurriedTimeout + time.Second
+	padding := strings.Repeat(" ", 16_000)
+	post := func(path, header, body string) string {
+		return fmt.Sprintf("POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n%sContent-Length: %d\r\n\r\n%s",
+			path, header, len(body), body)
+	}
+
+	for name, test := range map[string]struct {
+		request string
+		rounds  time.Duration
+	}{
+		"a large body":    {post("/v1/locks/free", "", "{}"+padding), 1},
+		"a large header":  {post("/v1/locks/free", "Padding: "+strings.Repeat("x", 12_000)+"\r\n", "{}"), 1},
+		"a large renewal": {post("/v1/locks/held/renew", "", `{"key":"`+servertest.Key(1)+`"}`+padding), 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				srv := servertest.Start(t, func(c *server.Config) { c.MaxConnections = 2 })
+				srv.Hold("held", 1, "")
+				conn := srv.Dial()
+				synctest.Wait()
+
+				srv.Server.Input().Start(slowProbe(round), func() bool { return false })
+				start := time.Now()
+				response := servertest.RoundTrip(t, conn, test.request)
+				if took := time.Since(start); response.Status != 200 || took != test.rounds*round {
+					t.Errorf("got %d after %v, want 200 after %d rounds of %v", response.Status, took, test.rounds, round)
+				}
+			})
+		})
+	}
+
+	t.Run("HTTP/2", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			srv := servertest.Start(t)
+			conn := srv.Dial()
+			synctest.Wait()
+
+			stallInput(srv.Server, time.Second)
+			servertest.Send(t, conn, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
+			synctest.Wait()
+			servertest.Send(t, conn, "\x00\x00\x00\x04\x00\x00\x00\x00\x00") // an empty SETTINGS frame
+			time.Sleep(time.Second / 2)
+			if srv.Server.Input().Delay() == 0 {
+				t.Error("the frame does not wait in the queue")
+			}
+			time.Sleep(time.Second)
+		})
 	})
 }
 

@@ -1,6 +1,7 @@
 package fastpath
 
 import (
+	"bytes"
 	"crypto/tls"
 	"net"
 	"time"
@@ -18,6 +19,21 @@ func (c *conn) handOver() {
 	}
 	c.ln.hand(c.nc)
 }
+
+// IsHTTP1 reports whether a connection that [Listener.Accept] has just returned is known not to use
+// HTTP/2.
+func IsHTTP1(nc net.Conn) bool {
+	switch nc := nc.(type) {
+	case *tlsConn:
+		return true // its handshake has selected HTTP/1.1
+	case *plainConn:
+		return len(nc.unread) >= len(http2Method) && !bytes.HasPrefix(nc.unread, []byte(http2Method))
+	}
+	return false
+}
+
+// http2Method starts the preface of every HTTP/2 connection (RFC 9113, section 3.4).
+const http2Method = "PRI"
 
 // wrap returns nc as a *tlsConn or a *plainConn.
 func wrap(nc net.Conn) net.Conn {
