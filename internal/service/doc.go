@@ -49,7 +49,7 @@
 // without the necessary permission with CodeForbidden.
 //
 // The exception is [Service.Read], which exposes the whole lock table. Use [Service.ReadLock] to
-// read one lock, [Page] to list locks, and CanRead to filter names.
+// read one lock, [Service.ReadPage] with [Page] to list locks, and CanRead to filter names.
 //
 // # Errors
 //
