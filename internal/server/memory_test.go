@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"bufio"
 	"context"
 	"math"
 	"runtime"
@@ -143,6 +144,46 @@ func TestTaskMemoryLimitRejectsOnlyNewTasks(t *testing.T) {
 		srv.OK("POST", "/v1/tasks/a/complete", `{"result":"done",`+key+`}`)
 		srv.OK("DELETE", "/v1/tasks/a", "")
 		srv.OK("POST", "/v1/tasks/b", "")
+	})
+}
+
+func TestTaskMemoryLimitRejectsNewLargeMetadata(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t, withMaxTaskMemory(2000), withRedis)
+		small, large := strings.Repeat("m", 512), strings.Repeat("m", 513)
+		body := func(field string, n int, metadata string) string {
+			return `{"` + field + `":"` + servertest.Key(n) + `","metadata":"` + metadata + `"}`
+		}
+		conn := srv.DialPort("redis")
+		replies := bufio.NewReader(conn)
+		wantReply := func(command, want string) {
+			t.Helper()
+			servertest.Send(t, conn, command+"\r\n")
+			if got, _ := replies.ReadString('\n'); !strings.Contains(got, want) {
+				t.Errorf("%.30s: got %q, want %q", command, got, want)
+			}
+		}
+
+		srv.OK("POST", "/v1/sessions", body("id", 1, large))
+		wantReply("SET redis "+large+" NX EX 60", "+OK")
+		srv.OK("POST", "/v1/locks/a", body("key", 2, strings.Repeat(large, 2)))
+
+		problem := srv.Problem(429, apierr.CodeTooMuchText, "POST", "/v1/locks/b", body("key", 3, large))
+		if detail, _ := problem["detail"].(string); !strings.Contains(detail, "--max-task-memory") {
+			t.Errorf("the error does not name the flag: %s", detail)
+		}
+		srv.Problem(429, apierr.CodeTooMuchText, "POST", "/v1/sessions", body("id", 4, large))
+		wantReply("SET other "+large+" NX EX 60", "--max-task-memory")
+		wantReply("SET other "+large+" EX 60", "--max-task-memory")
+		if got := srv.Metric("refusals_total", "too_much_text"); got != 4 {
+			t.Errorf("%v rejections were counted, want 4", got)
+		}
+
+		// Retries, renewals and small metadata pass.
+		srv.OK("POST", "/v1/sessions", body("id", 1, large))
+		srv.OK("POST", "/v1/locks/a", body("key", 2, strings.Repeat(large, 2)))
+		wantReply("SET redis "+large+" XX EX 90", "+OK")
+		srv.OK("POST", "/v1/locks/c", body("key", 5, small))
 	})
 }
 
