@@ -45,7 +45,8 @@ func (s *scaleServer) start(ctx context.Context) error {
 	args := append([]string{
 		s.host.doubledutch(), "serve", "--listen", s.address, "--tls-cert", s.certs.cert(0), "--tls-key", s.certs.key(0),
 		"--data-dir", s.data(), "--log-level", "error", "--quiet",
-		"--max-locks", "2000000", "--max-connections", "20000", // whatever the machine's memory
+		// These limits apply whatever the machine's memory.
+		"--max-locks", "2000000", "--max-sessions", "1000000", "--max-connections", "20000",
 	}, s.flags...)
 	err := s.host.start("", args...)
 	if err != nil {

@@ -66,7 +66,7 @@ var outcomes = map[locktable.Code]Error{
 	},
 	locktable.TooManySessions: {
 		Code:   CodeTooManySessions,
-		Detail: "The server has reached its maximum number of sessions. End unused sessions.",
+		Detail: "The server has reached its maximum number of sessions.",
 	},
 	locktable.TooManyKeys: {
 		Code:   CodeTooManyKeys,
@@ -153,10 +153,18 @@ func FromOutcome(outcome *locktable.Outcome) error {
 	if outcome.Detail != "" {
 		apiErr.Detail = Sentence(outcome.Detail)
 	}
-	if outcome.Code == locktable.TooManyLocks {
-		apiErr.Detail += " Release unused locks, or raise --max-locks, whose default depends on the server's memory."
+	isLimitOfOneSession := outcome.Code == locktable.TooManyKeys && !strings.HasPrefix(outcome.Detail, "the server ")
+	if remedy, found := limitRemedies[outcome.Code]; found && !isLimitOfOneSession {
+		apiErr.Detail += " " + remedy + ", whose default depends on the server's memory."
 	}
 	return &apiErr
+}
+
+// limitRemedies name the flags of the lock table's limits.
+var limitRemedies = map[locktable.Code]string{
+	locktable.TooManyLocks:    "Release unused locks, or raise --max-locks",
+	locktable.TooManyKeys:     "Release unused leases, or raise --max-leases",
+	locktable.TooManySessions: "End unused sessions, or raise --max-sessions",
 }
 
 // HeldDetail explains why a lock was not granted. The name may be empty. The outcome describes the

@@ -12,6 +12,8 @@ func TestServerLimitsAreCheckedBeforeTheStart(t *testing.T) {
 		{"--max-ttl", "1ms", "999us", "--max-ttl must be between 1ms and "},
 		{"--max-ttl", "36600d", "36601d", "--max-ttl must be between 1ms and "},
 		{"--max-locks", "1073741824", "1073741825", "--max-locks must be between 1 and 1073741824"},
+		{"--max-leases", "1073741824", "1073741825", "--max-leases must be between 1 and 1073741824"},
+		{"--max-waiters", "1", "0", "--max-waiters must be greater than 0"},
 		{"--max-sessions", "1073741824", "1073741825", "--max-sessions must be between 1 and 1073741824"},
 		{"--max-waiters-per-lock", "65536", "65537", "--max-waiters-per-lock must be between 1 and 65536"},
 	} {

@@ -1,0 +1,58 @@
+package server_test
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/server"
+	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
+)
+
+func TestWaiterLimitRejectsOnlyNewWaiters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t, func(config *server.Config) { config.MaxWaiters = 1 })
+		session := `"session":"` + servertest.Key(1) + `"`
+		srv.OK("POST", "/v1/sessions", `{"id":"`+servertest.Key(1)+`"}`)
+		srv.OK("POST", "/v1/locks/held", `{`+session+`}`)
+		srv.OK("POST", "/v1/locks/semaphore", `{"slots":2}`)
+		srv.OK("POST", "/v1/tasks/running", "")
+
+		// One waiter is between two long polls while another fills the limit.
+		poll := `{"wait":60,"poll":0.1,"key":"` + servertest.Key(2) + `"}`
+		srv.Want(202, "*", "POST", "/v1/locks/held", poll)
+		go func() { _, _ = srv.Request(t.Context(), "POST", "/v1/locks/held", `{"wait":10}`) }()
+		srv.AwaitWaiters("held", 2)
+		synctest.Wait()
+		if got := srv.Metric("capacity_used", "waiting_requests"); got != 1 {
+			t.Errorf("the gauge is %v, want 1", got)
+		}
+
+		for _, test := range []struct{ path, body string }{
+			{"/v1/locks/held", `{"wait":1}`},
+			{"/v1/locks", `{"wait":1,"names":["free","held"]}`},
+			{"/v1/tasks/running", `{"wait":1}`},
+		} {
+			problem := srv.Problem(429, apierr.CodeTooManyWaiters, "POST", test.path, test.body)
+			if detail, _ := problem["detail"].(string); !strings.Contains(detail, "--max-waiters") {
+				t.Errorf("the error does not name the flag: %s", detail)
+			}
+		}
+		if got := srv.Metric("refusals_total", "too_many_waiters"); got != 3 {
+			t.Errorf("%v rejections were counted, want 3", got)
+		}
+
+		srv.Want(202, "*", "POST", "/v1/locks/held", poll)
+		srv.Problem(409, apierr.CodeHeld, "POST", "/v1/locks/held", "")
+		srv.OK("POST", "/v1/locks/free", `{"wait":1}`)
+		srv.OK("POST", "/v1/locks/semaphore", `{"wait":1,"slots":2}`)
+		srv.OK("POST", "/v1/locks/held", `{"wait":1,`+session+`}`)
+		srv.OK("POST", "/v1/locks", `{"wait":1,"any":["held","spare"]}`)
+		srv.OK("POST", "/v1/tasks/new", `{"wait":1}`)
+
+		time.Sleep(10 * time.Second) // the other wait ends
+		srv.Problem(409, apierr.CodeHeld, "POST", "/v1/locks/held", `{"wait":1}`)
+	})
+}

@@ -1,0 +1,59 @@
+package service
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
+)
+
+// resourceWaitingRequests is the resource that --max-waiters limits.
+const resourceWaitingRequests locktable.Resource = "waiting_requests"
+
+// WaiterLimit is the number of requests waiting at this node from which it rejects new waiters. Such
+// a request takes far more memory than its queue position, and one HTTP/2 connection can carry 128.
+//
+// The limit is not replicated, and is checked before a command is proposed, so concurrent requests
+// can exceed it. So can the long polls of existing waiters, which must not lose their positions.
+type WaiterLimit struct {
+	Requests int    // 0 means unlimited
+	Rejected func() // called for each rejected request
+}
+
+// SetWaiterLimit sets the limit on waiting requests. It must be called before the first request.
+func (s *Service) SetWaiterLimit(limit WaiterLimit) { s.waiterLimit = limit }
+
+// checkWaiterLimit rejects cmd at the limit if, as far as this node knows, it would be a new waiter.
+// An acquire of a free lock passes, because the others may be waiting for its caller.
+func (s *Service) checkWaiterLimit(cmd Queued) error {
+	limit := s.waiterLimit
+	if cmd.GetWait() == 0 || limit.Requests == 0 || s.waiting.Load() < int64(limit.Requests) {
+		return nil
+	}
+
+	isNewWaiter := false
+	s.backend.ReadStale(func(table *locktable.Table, _ uint64, _ time.Duration) {
+		isNewWaiter = !hasKey(table, cmd) && mustWait(table, cmd)
+	})
+	if !isNewWaiter {
+		return nil
+	}
+
+	limit.Rejected()
+	return apierr.New(apierr.CodeTooManyWaiters, fmt.Sprintf(
+		"This request would have to wait, and the server has reached its --max-waiters of %d. Retry later, or raise that limit.",
+		limit.Requests))
+}
+
+func mustWait(table *locktable.Table, cmd Queued) bool {
+	claim, isClaim := cmd.(*command.ClaimTask)
+	if !isClaim {
+		return table.MustWait(cmd.(*command.Acquire))
+	}
+
+	info, _ := table.Task(claim.GetName())
+	return info.Status == task.Running || info.Waiters > 0
+}
