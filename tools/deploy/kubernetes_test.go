@@ -137,6 +137,9 @@ func checkStatefulSet(t *testing.T, all objects) {
 	for _, probe := range []*corev1.Probe{c.StartupProbe, c.LivenessProbe} {
 		want("an overload causes no restart", probe.PeriodSeconds*probe.FailureThreshold >= 300)
 	}
+	for _, probe := range []*corev1.Probe{c.StartupProbe, c.LivenessProbe, c.ReadinessProbe} {
+		want("a flood of connections fails no probe", probe.HTTPGet.Port.StrVal == "health" && probe.HTTPGet.Scheme == "")
+	}
 	want("alive is /healthz", c.LivenessProbe.HTTPGet.Path == "/healthz" && c.StartupProbe.HTTPGet.Path == "/healthz")
 	want("ready is /readyz", c.ReadinessProbe.HTTPGet.Path == "/readyz")
 	want("spread over machines", pod.TopologySpreadConstraints[0].TopologyKey == corev1.LabelHostname &&

@@ -53,7 +53,6 @@ func TestChartUsesTLSUnlessItIsTurnedOff(t *testing.T) {
 		for part, usesTLS := range map[string]bool{
 			"the flags":          slices.Contains(server.Args, "--tls-cert=/tls/tls.crt"),
 			"the environment":    slices.Contains(server.Env, corev1.EnvVar{Name: "DOUBLEDUTCH_INSECURE", Value: "false"}),
-			"the probes":         server.ReadinessProbe.HTTPGet.Scheme == corev1.URISchemeHTTPS,
 			"the ServiceMonitor": monitor.Spec.Endpoints[0].TLSConfig != nil,
 		} {
 			if usesTLS != (wantSecret != "") {

@@ -40,7 +40,7 @@ func (f *frontendFlags) ports(nd *node.Node, log *slog.Logger) []server.Port {
 	return ports
 }
 
-// boundPort is the address of another protocol's frontend.
+// boundPort is the address of another protocol's frontend, or of the health port.
 type boundPort struct{ name, address string }
 
 // bound returns the addresses that the additional ports are listening on.
@@ -50,6 +50,9 @@ func (f *frontendFlags) bound(srv *server.Server) []boundPort {
 		if addr := srv.PortAddr(name); addr != nil {
 			ports = append(ports, boundPort{name, addr.String()})
 		}
+	}
+	if addr := srv.HealthAddr(); addr != nil {
+		ports = append(ports, boundPort{"health", addr.String()})
 	}
 	return ports
 }

@@ -3,7 +3,6 @@
 package deploy
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -52,7 +51,7 @@ type podContainer struct {
 }
 
 type probe struct {
-	HTTPGet struct{ Path, Scheme string } `yaml:"httpGet"`
+	HTTPGet struct{ Path string } `yaml:"httpGet"`
 }
 
 func readManifest(t *testing.T, file string) *manifest {
@@ -154,7 +153,7 @@ func (k *kubelet) container(pod, ip string) *container {
 
 // isUp reports whether a probe succeeds.
 func (k *kubelet) isUp(p probe, ip string) bool {
-	code, _ := status(strings.ToLower(cmp.Or(p.HTTPGet.Scheme, "HTTP")) + "://" + ip + ":7333" + p.HTTPGet.Path)
+	code, _ := status("http://" + ip + ":7335" + p.HTTPGet.Path)
 	return code == 200
 }
 

@@ -32,18 +32,13 @@ func installPrevious(t *testing.T) *namespace {
 	return n
 }
 
-// TestUpgrade upgrades the chart and the image one after the other, with a values file that was
+// TestUpgrade upgrades the chart and the image together, with a values file that was
 // written for the previous release's chart.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
 	n := installPrevious(t)
 
-	n.unnoticed(t, "chart", func(t *testing.T) {
-		n.sh(t, `helm upgrade doubledutch deploy/helm -f values.yaml`)
-		n.awaitMembers(t, 3)
-		n.cli(t, 0, "cluster wait --within=300s --linger=5s") // the preStop hook, in the previous image
-	})
-	n.unnoticed(t, "image", func(t *testing.T) {
+	n.unnoticed(t, "upgrade", func(t *testing.T) {
 		n.sh(t, `helm upgrade doubledutch deploy/helm -f values.yaml --set image=%s`, serverImage)
 		n.awaitMembers(t, 3)
 	})
@@ -58,7 +53,9 @@ func TestHeldUpgrade(t *testing.T) {
 
 	n.unnoticed(t, "hold", func(t *testing.T) {
 		n.clusterVersion = oldVersion
+		n.sh(t, `mv deploy/helm new-chart; cp -r previous/deploy/helm deploy/helm`)
 		n.follow(t, "hold")
+		n.sh(t, `rm -r deploy/helm; mv new-chart deploy/helm`)
 		n.awaitClusterVersion(t, oldVersion)
 	})
 	n.unnoticed(t, "upgrade", func(t *testing.T) {

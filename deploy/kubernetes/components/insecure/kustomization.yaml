@@ -6,10 +6,10 @@ kind: Component
 patches:
   - target: {kind: StatefulSet, name: doubledutch}
     patch: |
-      - {op: test, path: /spec/template/spec/containers/0/args/13, value: --tls-key=/tls/tls.key}
+      - {op: test, path: /spec/template/spec/containers/0/args/14, value: --tls-key=/tls/tls.key}
+      - {op: remove, path: /spec/template/spec/containers/0/args/14}
+      - {op: test, path: /spec/template/spec/containers/0/args/13, value: --tls-cert=/tls/tls.crt}
       - {op: remove, path: /spec/template/spec/containers/0/args/13}
-      - {op: test, path: /spec/template/spec/containers/0/args/12, value: --tls-cert=/tls/tls.crt}
-      - {op: remove, path: /spec/template/spec/containers/0/args/12}
   - patch: |
       apiVersion: apps/v1
       kind: StatefulSet
@@ -23,9 +23,6 @@ patches:
                   - {name: DOUBLEDUTCH_INSECURE, value: "true"}
                   - {name: DOUBLEDUTCH_SERVER, value: "http://127.0.0.1:7333"}
                   - {name: DOUBLEDUTCH_TLS_SERVER_CERT, $patch: delete}
-                startupProbe: {httpGet: {scheme: null}}
-                livenessProbe: {httpGet: {scheme: null}}
-                readinessProbe: {httpGet: {scheme: null}}
                 volumeMounts:
                   - {mountPath: /tls, $patch: delete}
             volumes:
