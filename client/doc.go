@@ -58,11 +58,11 @@
 // connection, so it does not apply with [WithHTTPClient] or an HTTP proxy.
 //
 // The client also limits its new acquires in flight. While the cluster is healthy, that can delay a
-// sudden burst, or an acquire behind several new waiters, by up to 0.3 seconds. While the cluster
-// reports that it is short of CPU, acquires wait for as long as their time limit allows, and then
-// fail with [ErrUnavailable], without having been sent. An acquire that is held back is not in the
-// lock's queue yet, so later acquires can overtake it. The client never holds back renewals,
-// releases, queued waiters, candidates, task claims or acquires with a [HeadStart].
+// sudden burst by up to 0.3 seconds. While the cluster reports that it is short of CPU, acquires wait
+// for as long as their time limit allows, and then fail with [ErrUnavailable], without having been
+// sent. An acquire that is held back is not in the lock's queue yet, so later acquires can overtake
+// it. The client never holds back renewals, releases, queued waiters, candidates, task claims or
+// acquires with a [HeadStart].
 //
 // # Limitations
 //

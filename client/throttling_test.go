@@ -309,6 +309,47 @@ func TestThrottlingLetsAFreeLockPassStuckAcquires(t *testing.T) {
 	}
 }
 
+func TestWaitersDoNotDelayAFreeLock(t *testing.T) {
+	for _, waiters := range []int{1, 2, 20} {
+		inBubble(t, func(t *testing.T, b *fixture) {
+			c := b.client()
+			b.lock(c, "held")
+			for range waiters {
+				go func() { _, _ = c.Lock(t.Context(), "held") }()
+			}
+			synctest.Wait()
+
+			start := time.Now()
+			b.lock(c, "free")
+			if took := time.Since(start); took > 10*time.Millisecond {
+				t.Errorf("behind %d waiters, the free lock took %v", waiters, took)
+			}
+		})
+	}
+}
+
+func TestTurnAtAContendedLockTakesOneRequest(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		const workers, turns = 10, 15
+		c := b.client()
+		var all sync.WaitGroup
+		for range workers {
+			all.Go(func() {
+				for range turns {
+					lease := b.lock(c, "x")
+					time.Sleep(10 * time.Millisecond)
+					_ = lease.Unlock(t.Context())
+				}
+			})
+		}
+		all.Wait()
+
+		if got, most := b.server.count("POST /v1/locks/x"), workers*(turns+2); got > most {
+			t.Errorf("%d turns took %d requests, want at most %d", workers*turns, got, most)
+		}
+	})
+}
+
 func TestThrottlingDelaysTheRetryOfAnAcquire(t *testing.T) {
 	for name, test := range map[string]struct {
 		respondsToOthers bool

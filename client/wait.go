@@ -13,21 +13,19 @@ type waitState struct {
 	timeout time.Duration // negative for no limit
 	began   instant
 	polls   int // number of completed polls
-	// atLeader means that the wait starts with an extra poll that is short enough for the leader.
-	atLeader bool
+	// extraPoll, unless it is 0, is the length of a short poll with which the wait starts.
+	extraPoll time.Duration
 	// interrupted means that a poll got the problem "unavailable". A server that stops responds
 	// like that, and keeps the queue position.
 	interrupted bool
 }
 
 func (c *Client) newWait(ttl, wait time.Duration) waitState {
-	return waitState{
-		clock:    c.clock,
-		ttl:      ttl,
-		timeout:  wait,
-		began:    c.clock.now(),
-		atLeader: c.balancer.leader.Load() != nil,
+	waits := waitState{clock: c.clock, ttl: ttl, timeout: wait, began: c.clock.now()}
+	if c.balancer.leader.Load() != nil {
+		waits.extraPoll = leaderPoll // only a short request prefers the leader
 	}
+	return waits
 }
 
 // isQueued reports whether the server has accepted the waiter.
@@ -54,6 +52,8 @@ const (
 	// retryPoll replaces the poll after a failed attempt. Only a response shows that an outage is
 	// over, and a server that restarts often enough may never get to the end of a long poll.
 	retryPoll = 100 * time.Millisecond
+	// joinPoll only joins the queue. It is the server's shortest poll.
+	joinPoll = time.Millisecond
 )
 
 // maxWait stays below the server's limit of one year for a wait.
@@ -98,10 +98,10 @@ func (w *waitState) next() (left, poll time.Duration) {
 
 func (w *waitState) pollLength() time.Duration {
 	switch {
-	case !w.atLeader:
+	case w.extraPoll == 0:
 		return backoff(w.polls, minPoll, maxPoll)
 	case w.polls == 0:
-		return leaderPoll
+		return w.extraPoll
 	}
 	return backoff(w.polls-1, minPoll, maxPoll)
 }
