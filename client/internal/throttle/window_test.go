@@ -5,6 +5,7 @@ import (
 	"errors"
 	"runtime"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -88,6 +89,66 @@ func TestAcquireThatEndsAdaptsTheWindow(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestOneDelayHalvesTheWindowOnce(t *testing.T) {
+	inBubble(t, func(t *testing.T, w fixture) {
+		w.fastest = 0
+		w.size = 16
+		for _, want := range []float64{8, 4} {
+			w.NoteBusy()
+			places := w.fill()
+			time.Sleep(time.Second + ms)
+			for range places {
+				w.Leave(time.Second, true)
+			}
+
+			if got := float64(w.fill()); got != want {
+				t.Errorf("the window has %v places, want %v", got, want)
+			}
+			for range int(want) {
+				w.Vacate()
+			}
+		}
+	})
+}
+
+// A fixed number of callers cannot overload a cluster that responds to all of them in time.
+func TestClosedLoopFailsNoAcquire(t *testing.T) {
+	inBubble(t, func(t *testing.T, w fixture) {
+		w.fastest = 0
+		w.stayBusy(10 * time.Second)
+		var callers sync.WaitGroup
+		for range 16 {
+			callers.Go(func() {
+				for range 10 {
+					if err := w.Enter(t.Context(), 2*time.Second); err != nil {
+						t.Error(err)
+						return
+					}
+					time.Sleep(400 * ms)
+					w.Leave(400*ms, true)
+				}
+			})
+		}
+		callers.Wait()
+	})
+}
+
+func TestWindowGrowsSlowlyWhileAcquiresGiveUp(t *testing.T) {
+	inBubble(t, func(t *testing.T, w fixture) {
+		w.fill()
+		w.NoteBusy()
+		w.enqueue(time.Second)
+		w.enqueue(ms)
+		time.Sleep(600 * ms)
+
+		w.fastest = 0
+		w.Leave(600*ms, true)
+		if w.size != 2.25 {
+			t.Errorf("the size is %v, want 2.25", w.size)
+		}
+	})
 }
 
 func TestWindowKeepsOnePlace(t *testing.T) {
