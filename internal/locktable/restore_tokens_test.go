@@ -43,17 +43,18 @@ func TestRestoreStartsAnEpochOnlyIfTheClockIsNotEnough(t *testing.T) {
 		"a machine centuries ahead": {12, backupTime, 0, backupTime.AddDate(500, 0, 0), 0, leadOfBackup},
 		"the epoch reached":         {12, backupTime, 0, anHourLater, 3, leadOfBackup},
 
-		"a higher epoch":           {12, backupTime, 0, anHourLater, 4, 4<<40 + anHourIntoEpoch},
-		"a much higher epoch":      {12, backupTime, 0, anHourLater, 100, 100<<40 + anHourIntoEpoch},
-		"a backup beyond the lead": {12, backupTime, leadOfBackup + 1, anHourLater, 0, 4<<40 + anHourIntoEpoch},
-		"a backup without a clock": {12, time.Time{}, 0, anHourLater, 0, 2<<40 + anHourIntoEpoch},
-		"two clocks before 2026":   {12, time.Unix(60, 0), 0, time.Unix(120, 0), 0, 2 << 40},
+		"a higher epoch":                    {12, backupTime, 0, anHourLater, 4, 4<<40 + anHourIntoEpoch + backupTicks},
+		"a much higher epoch":               {12, backupTime, 0, anHourLater, 100, 100<<40 + anHourIntoEpoch + backupTicks},
+		"an epoch beyond the clock's reach": {12, backupTime, 0, anHourLater, 5000, 5000<<40 + anHourIntoEpoch},
+		"a backup beyond the lead":          {12, backupTime, leadOfBackup + 1, anHourLater, 0, 4<<40 + anHourIntoEpoch + backupTicks},
+		"a backup without a clock":          {12, time.Time{}, 0, anHourLater, 0, 2<<40 + anHourIntoEpoch},
+		"two clocks before 2026":            {12, time.Unix(60, 0), 0, time.Unix(120, 0), 0, 2 << 40},
 
 		"the time of the backup":    {12, backupTime, 0, backupTime, 0, leadOfBackup},
 		"a machine an hour behind":  {12, backupTime, 0, backupTime.Add(-time.Hour), 0, leadOfBackup - ticksPerHour},
 		"a machine in 1970":         {12, backupTime, 0, time.Unix(60, 0), 0, leadOfBackup - 1<<37 - backupMillis},
-		"a slow machine and a lead": {12, backupTime, leadOfBackup, backupTime, 4, 4<<40 + backupMillis},
-		"a backup from 2036":        {12, backupTime.AddDate(9, 0, 0), 0, backupTime, 0, 30<<40 + backupMillis},
+		"a slow machine and a lead": {12, backupTime, leadOfBackup, backupTime, 4, 4<<40 + backupMillis + backupTicks},
+		"a backup from 2036":        {12, backupTime.AddDate(9, 0, 0), 0, backupTime, 0, 30<<40 + backupMillis + 3652*24*ticksPerHour},
 
 		"a backup of version 11":         {11, backupTime, 0, anHourLater, 0, leadOfBackup + ticksPerHour},
 		"version 11 without a clock":     {11, time.Time{}, 0, anHourLater, 0, leadOfBackup + ticksPerHour},
@@ -61,6 +62,7 @@ func TestRestoreStartsAnEpochOnlyIfTheClockIsNotEnough(t *testing.T) {
 		"version 11 in epoch 3":          {11, backupTime, 3 << 40, anHourLater, 4, 4<<40 + anHourIntoEpoch},
 		"version 11 and a higher epoch":  {11, backupTime, 0, anHourLater, 100, 100<<40 + anHourIntoEpoch},
 		"version 11 on a slow machine":   {11, backupTime, 0, backupTime, 0, leadOfBackup},
+		"version 11, slow, in an epoch":  {11, backupTime, 0, backupTime, 100, 100<<40 + backupMillis},
 		"version 11 and centuries ahead": {11, backupTime, 0, backupTime.AddDate(500, 0, 0), 0, math.MaxInt64/10_000 + 1<<39},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -161,6 +163,8 @@ func TestFencingTokensAfterALossOfState(t *testing.T) {
 	original := startFromCopy(t, empty, 0)
 	restored := startFromBackup(t, original, hour, 0)
 	inEpoch100 := startFromBackup(t, original, hour, 100)
+	laterInEpoch100 := startFromCopy(t, inEpoch100, hour)
+	laterInEpoch100.Apply(laterInEpoch100.Now().Add(oneDay), nil) // a day passes without a reading
 
 	for name, test := range map[string]struct {
 		lost, successor *Table
@@ -178,6 +182,9 @@ func TestFencingTokensAfterALossOfState(t *testing.T) {
 		"a backup with an epoch":        {startFromCopy(t, inEpoch100, 2*hour), startFromBackup(t, inEpoch100, hour, 0), true},
 		"an empty server after a lead":  {startFromCopy(t, restored, 2*hour), startFromCopy(t, empty, 64*oneDay), true},
 
+		"an older backup, then a newer, in an epoch": {startFromBackup(t, inEpoch100, 2*oneDay, 0), startFromBackup(t, laterInEpoch100, 2*oneDay+time.Minute, 0), true},
+		"a newer backup, then an older, in an epoch": {startFromBackup(t, laterInEpoch100, 2*oneDay, 0), startFromBackup(t, inEpoch100, 2*oneDay+time.Minute, 0), true},
+
 		"a restore after a slow one":  {startFromBackup(t, original, -oneDay, 0), startFromBackup(t, original, hour, 0), true},
 		"a restore after one in 2025": {startFromBackup(t, original, -400*oneDay, 0), startFromBackup(t, original, hour, 0), true},
 		"two slow restores":           {startFromBackup(t, original, -99*oneDay, 0), startFromBackup(t, original, -98*oneDay, 0), true},
@@ -188,7 +195,7 @@ func TestFencingTokensAfterALossOfState(t *testing.T) {
 		"a restore after a very fast clock":  {startFromCopy(t, original, 65*oneDay), startFromBackup(t, original, hour, 0), false},
 		"a second restore with a slow clock": {startFromBackup(t, original, 2*hour, 0), startFromBackup(t, original, hour, 0), false},
 		"a backup that lacks an epoch":       {startFromCopy(t, inEpoch100, 2*hour), startFromBackup(t, original, 3*hour, 0), false},
-		"the remedy for all of these":        {startFromCopy(t, inEpoch100, 2*hour), startFromBackup(t, original, -oneDay, 101), true},
+		"the remedy for all of these":        {startFromCopy(t, inEpoch100, 2*hour), startFromBackup(t, original, -oneDay, EpochOf(inEpoch100.Stats().LastToken)+1), true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			last := grantOnce(t, test.lost, 1)
