@@ -17,6 +17,7 @@ func init() {
 		} else {
 			exempt["readiness/close aborts"] = "the probe's daemon thread ends with its timeout"
 		}
-		register(driver{name: "python-" + variant, reusableAfterClose: true, actsAsApplication: true, start: start, exempt: exempt})
+		register(driver{name: "python-" + variant, reusableAfterClose: true, actsAsApplication: true,
+			diesOfShutdown: variant == "threads", start: start, exempt: exempt})
 	}
 }
