@@ -4,6 +4,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
 
@@ -15,7 +16,8 @@ class UnreferencedLeaseTest extends SharedServer {
 	void itIsReportedOnceAndKept() throws Exception {
 		try (CapturedLog log = new CapturedLog(); Lease referenced = dd.lock("in use")) {
 			Lease blocker = dd.lock("orphan");
-			dd.lockAsync("orphan")
+			CompletableFuture.completedFuture("orphan") // the client does not see the stages of this future
+					.thenCompose(dd::lockAsync)
 					.thenAccept(Lease::close)
 					.orTimeout(1, TimeUnit.MILLISECONDS)
 					.exceptionally(timeout -> null)
