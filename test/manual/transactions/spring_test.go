@@ -31,8 +31,10 @@ func TestSpringLosesNoUpdateToALockInsideATransaction(t *testing.T) {
 	testWrongOrder(t, argv, "IllegalStateException")
 }
 
-func TestSpringApplicationPassesItsOwnTests(t *testing.T) {
-	argv := compileSpring(t, stacks["spring"].assemble(t), "ApplicationTests")
+// runSpringTests runs a class with the given number of JUnit tests, and returns the writes that they have
+// committed.
+func runSpringTests(t *testing.T, class string, count int) (writes string) {
+	argv := compileSpring(t, stacks["spring"].assemble(t), class)
 	db := startPostgres(t)
 	db.reset(t)
 	proxy := startProxy(t, db.socket())
@@ -43,11 +45,20 @@ func TestSpringApplicationPassesItsOwnTests(t *testing.T) {
 		"DOUBLEDUTCH_SERVER=" + server.URL,
 		"PGHOST=127.0.0.1", fmt.Sprint("PGPORT=", proxy.port), "PGUSER=postgres", "PGDATABASE=postgres",
 	}
-	if output := run(t, cmd); !strings.Contains(output, "3 tests passed") {
+	if output := run(t, cmd); !strings.Contains(output, fmt.Sprint(count, " tests passed")) {
 		t.Errorf("not all tests have run:\n%s", output)
 	}
+	return db.writes(t)
+}
 
-	if got := db.writes(t); got != "" {
+func TestSpringApplicationPassesItsOwnTests(t *testing.T) {
+	if got := runSpringTests(t, "ApplicationTests", 2); got != "" {
 		t.Errorf("got the writes %q, want Spring to roll back those of its tests", got)
+	}
+}
+
+func TestSpringLosesNoUpdateToALockInAListener(t *testing.T) {
+	if got := runSpringTests(t, "ListenerTests", 5); got != "1 2 3" {
+		t.Errorf("got the writes %q, want one from each of the three tests that may lock", got)
 	}
 }

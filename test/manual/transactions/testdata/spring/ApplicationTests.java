@@ -1,10 +1,7 @@
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
-import io.github.doubledutch.DoubleDutch;
-import io.github.doubledutch.Lease;
 import java.io.PrintWriter;
-import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.Test;
 import org.junit.platform.engine.discovery.DiscoverySelectors;
 import org.junit.platform.launcher.core.LauncherDiscoveryRequestBuilder;
@@ -13,36 +10,15 @@ import org.junit.platform.launcher.listeners.SummaryGeneratingListener;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.test.context.SpringBootTest;
 import org.springframework.boot.test.context.SpringBootTest.WebEnvironment;
-import org.springframework.context.ApplicationEventPublisher;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.transaction.annotation.Transactional;
-import org.springframework.transaction.event.TransactionalEventListener;
-import org.springframework.transaction.support.TransactionTemplate;
 
 /** The tests that the application's own developers would write. None of them commits a write. */
-@SpringBootTest(classes = {Main.class, ApplicationTests.Mailer.class}, webEnvironment = WebEnvironment.NONE)
+@SpringBootTest(classes = Main.class, webEnvironment = WebEnvironment.NONE)
 public class ApplicationTests {
 	@Autowired CounterService example;
 	@Autowired LockInsideTransaction wrongOrder;
-	@Autowired Mailer mailer;
-	@Autowired ApplicationEventPublisher events;
 	@Autowired JdbcTemplate jdbc;
-	@Autowired TransactionTemplate transactions;
-
-	record Saved() {}
-
-	/** Acquires a lock after each commit. Spring only logs a listener's exception, so it counts. */
-	public static class Mailer {
-		private final AtomicInteger sent = new AtomicInteger();
-		@Autowired DoubleDutch dd;
-
-		@TransactionalEventListener
-		public void send(Saved event) {
-			try (Lease lease = dd.lock("mail")) {
-				sent.incrementAndGet();
-			}
-		}
-	}
 
 	@Test
 	@Transactional
@@ -59,16 +35,13 @@ public class ApplicationTests {
 		assertThrows(IllegalStateException.class, wrongOrder::increment);
 	}
 
-	@Test
-	void listenerMayLockAfterTheCommit() {
-		transactions.executeWithoutResult(status -> events.publishEvent(new Saved()));
-
-		assertEquals(1, mailer.sent.get());
+	public static void main(String[] args) {
+		runAndExit(ApplicationTests.class);
 	}
 
-	public static void main(String[] args) {
+	static void runAndExit(Class<?> tests) {
 		var request = LauncherDiscoveryRequestBuilder.request()
-				.selectors(DiscoverySelectors.selectClass(ApplicationTests.class))
+				.selectors(DiscoverySelectors.selectClass(tests))
 				.build();
 		var listener = new SummaryGeneratingListener();
 		LauncherFactory.create().execute(request, listener);

@@ -1,5 +1,6 @@
 package io.github.doubledutch.spring;
 
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -27,6 +28,8 @@ import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.support.AbstractPlatformTransactionManager;
 import org.springframework.transaction.support.DefaultTransactionStatus;
+import org.springframework.transaction.support.ResourceHolderSupport;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /**
  * Which calls the client rejects inside a Spring transaction. test/manual/transactions checks the
@@ -135,6 +138,20 @@ class TransactionTest extends SharedServer {
 
 		assertEquals(1, server.holders("outer").size());
 		lock.unlock();
+	}
+
+	/** The transaction managers of Kafka and JMS bind such a resource, and leave synchronization off. */
+	@Test
+	void transactionOfAMessageBrokerDoesNotCount() {
+		ResourceHolderSupport producer = new ResourceHolderSupport() {};
+		producer.setSynchronizedWithTransaction(true);
+
+		TransactionSynchronizationManager.bindResource(this, producer);
+		try {
+			assertDoesNotThrow(() -> dd.lock("consumer")).close();
+		} finally {
+			TransactionSynchronizationManager.unbindResource(this);
+		}
 	}
 
 	@Test
