@@ -2,7 +2,6 @@ package mysql
 
 import (
 	"crypto/sha1"
-	"crypto/subtle"
 	"io"
 	"strings"
 	"testing"
@@ -24,10 +23,8 @@ func (h *fixture) client() (c *client) {
 // changeUser logs in again with a password.
 func (h *fixture) changeUser(password string) {
 	h.t.Helper()
-	proof := sha1.Sum([]byte(password))
-	mask := sha1.Sum(append(h.client().scramble[:], auth.HashKey(password).SHA1Twice[:]...))
-	subtle.XORBytes(proof[:], proof[:], mask[:])
-	h.send(0, append(append([]byte{comChangeUser, 'a', 0, sha1.Size}, proof[:]...), 0))
+	proof := proofOf(nativePlugin, password, h.client().scramble[:])
+	h.send(0, append(append([]byte{comChangeUser, 'a', 0, sha1.Size}, proof...), 0))
 	if response := h.packet(); response[0] != 0 {
 		h.t.Fatalf("login: %q", response)
 	}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,8 +24,10 @@ import (
 type fixture struct {
 	t        *testing.T
 	node     *node.Node
+	svc      *service.Service
 	frontend *Frontend
 	conn     net.Conn
+	isOver   atomic.Bool // the server has stopped serving a connection from dial
 
 	beforeAcquire func() // called before the server acquires a lock
 	// afterAcquire can replace the error of an acquire. The node does not abandon it then, like one
@@ -40,18 +43,37 @@ func newFixture(t *testing.T, user string, collation byte) *fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { _ = n.Close() })
+
+	h := &fixture{t: t, node: n, frontend: New(singleNode{})}
+	h.svc = service.New(hookedNode{n, h}, func() {})
+	h.conn = h.dial().conn
+	h.logIn(user, collation)
+	return h
+}
+
+// dial returns another client of the same server, which has yet to read the greeting.
+func (h *fixture) dial() *fixture {
 	serverEnd, clientEnd := net.Pipe()
-	h := &fixture{t: t, node: n, frontend: New(singleNode{}), conn: clientEnd}
-	t.Cleanup(func() { _ = errors.Join(clientEnd.Close(), serverEnd.Close(), n.Close()) })
-	go h.frontend.Serve(service.New(hookedNode{n, h}, func() {}), service.NewConn(serverEnd))
+	h.t.Cleanup(func() { _ = errors.Join(clientEnd.Close(), serverEnd.Close()) })
+	client := &fixture{t: h.t, conn: clientEnd}
+	go func() {
+		h.frontend.Serve(h.svc, service.NewConn(serverEnd))
+		client.isOver.Store(true)
+	}()
+	return client
+}
+
+// logIn logs in without a password.
+func (h *fixture) logIn(user string, collation byte) {
+	h.t.Helper()
 	h.packet() // the greeting
 	login := binary.LittleEndian.AppendUint32(nil, canProtocol41|canSecure)
 	login = append(append(login, 0, 0, 0, 1, collation), make([]byte, 23)...)
 	h.send(1, append(append(login, user...), 0, 0))
 	if response := h.packet(); response[0] != 0 {
-		t.Fatalf("login: %q", response)
+		h.t.Fatalf("login: %q", response)
 	}
-	return h
 }
 
 // hookedNode is a node that calls the fixture's hooks.
