@@ -196,6 +196,34 @@ func TestFencingTokenOfKeySetInSameTransaction(t *testing.T) {
 	})
 }
 
+// With its successor's fencing token, a holder that has lost the lock could write through any fence.
+func TestFormerHolderGetsNoFencingToken(t *testing.T) {
+	const script = "return {redis.call('lock.token', 'job', 'former')}"
+
+	for name, acquire := range map[string]func(c *testClient, value string){
+		"string": func(c *testClient, value string) { c.expect("+OK", "SET", "job", value, "NX") },
+		"hash":   func(c *testClient, value string) { c.expect(":1", "HINCRBY", "job", value, "1") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withServer(t, func(_ *testing.T, s *testServer) {
+				former, next := s.connect(), s.connect()
+				acquire(former, "former")
+				former.expect(":1", "PEXPIRE", "job", "1000")
+				former.expect(":1", "LOCK.TOKEN", "job", "former")
+
+				time.Sleep(2 * time.Second)
+				former.expect("$-1", "LOCK.TOKEN", "job", "former")
+
+				acquire(next, "next")
+				next.expect(":2", "LOCK.TOKEN", "job", "next")
+				former.expect("$-1", "LOCK.TOKEN", "job", "former")
+				former.expect("[$-1]", "EVAL", script, "0")
+				former.expectMulti("[$-1]", "LOCK.TOKEN job former")
+			})
+		})
+	}
+}
+
 func TestRedissonFencedLockReturnsFencingToken(t *testing.T) {
 	const lock = `
 		if redis.call('exists', KEYS[1]) == 1 and redis.call('hexists', KEYS[1], ARGV[1]) == 0 then return 'held' end
