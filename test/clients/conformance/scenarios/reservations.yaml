@@ -40,6 +40,32 @@
     - {op: sent, method: POST, path: /complete, at_most: 0}
     - {op: once, name: $t, ttl: 3600, max_attempts: 1, want: {ran: true}}
 
+# The server has granted the claim, but only the client knows that no work has started. Unless it says so, the task stays
+# blocked for an hour, and then needs an operator.
+- name: at-most-once claim without any response leaves its task open
+  idle: true
+  timed: true
+  servers: [healthy]
+  client: {retry_timeout: 2}
+  steps:
+    - {op: fault, kind: lose_response, method: POST, path: /tasks/$t}
+    - {op: once, name: $t, ttl: 3600, at_most_once: true, want: unavailable|unknown}
+    - {op: responded, method: POST, path: /fail, status: 200}
+    - {op: sent, method: POST, path: /complete, at_most: 0}
+    - {op: claim, name: $t, key: "{key}", at_most_once: true, want: {status: claimed}}
+
+- name: at-most-once reservation without any response leaves its task open
+  idle: true
+  timed: true
+  servers: [healthy]
+  client: {retry_timeout: 2}
+  steps:
+    - {op: fault, kind: lose_response, method: POST, path: /tasks/$t}
+    - {op: once, name: $t, ttl: 3600, wait: 0, at_most_once: true, want: unavailable|unknown}
+    - {op: responded, method: POST, path: /fail, status: 200}
+    - {op: sent, method: POST, path: /complete, at_most: 0}
+    - {op: claim, name: $t, key: "{key}", at_most_once: true, want: {status: claimed}}
+
 - name: late claim costs a job no attempt
   idle: true
   timed: true
