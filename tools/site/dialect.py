@@ -4,8 +4,6 @@ That parser, Python-Markdown, is not a CommonMark parser. Without any warning, i
 in a list item into running text, for example. So the build also compares its output with GitHub's.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 

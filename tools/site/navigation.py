@@ -4,8 +4,6 @@ Each "##" heading of that index is a section, each "###" heading is a group with
 each link in a list is a page. A link outside a list adds no page to the site.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from dataclasses import dataclass
