@@ -9,9 +9,10 @@ import (
 	"testing"
 
 	monitoringv1 "github.com/prometheus-operator/prometheus-operator/pkg/apis/monitoring/v1"
-	"helm.sh/helm/v3/pkg/chart/loader"
-	"helm.sh/helm/v3/pkg/chartutil"
-	"helm.sh/helm/v3/pkg/engine"
+	"helm.sh/helm/v4/pkg/chart/common"
+	commonutil "helm.sh/helm/v4/pkg/chart/common/util"
+	"helm.sh/helm/v4/pkg/chart/v2/loader"
+	"helm.sh/helm/v4/pkg/engine"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -82,7 +83,7 @@ func liveObject(apiVersion, kind, name string) runtime.Object {
 // upgrade renders the chart as `helm upgrade` does in a cluster that has these objects.
 func upgrade(t *testing.T, values string, live ...runtime.Object) error {
 	t.Helper()
-	set, err := chartutil.ReadValues([]byte(values))
+	set, err := common.ReadValues([]byte(values))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,8 +91,8 @@ func upgrade(t *testing.T, values string, live ...runtime.Object) error {
 	if err != nil {
 		t.Fatal(err)
 	}
-	release := chartutil.ReleaseOptions{Name: "doubledutch", Namespace: "locks", Revision: 2, IsUpgrade: true}
-	all, err := chartutil.ToRenderValues(loaded, set, release, chartutil.DefaultCapabilities)
+	release := common.ReleaseOptions{Name: "doubledutch", Namespace: "locks", Revision: 2, IsUpgrade: true}
+	all, err := commonutil.ToRenderValues(loaded, set, release, common.DefaultCapabilities)
 	if err != nil {
 		t.Fatal(err)
 	}
