@@ -43,7 +43,7 @@ func TestExampleScriptsUnderContention(t *testing.T) {
 		"db = psycopg2.connect('')\nsave(int(sys.argv[1]), int(sys.argv[2]))\n")
 	psql, python := find(t, "psql", "postgresql"), document.Python("psycopg2")
 	if python == "" && os.Getenv("TEST_TIER") != "" {
-		t.Error("there is no python3 with the module psycopg2; .ci/run has to install it")
+		t.Error("there is no python3 with the module psycopg2; run tools/install python-tools")
 	}
 	for name, c := range map[string]struct {
 		program string

@@ -19,7 +19,7 @@ func TestExampleScripts(t *testing.T) {
 	program := harness.Binary(t)
 	h := document.Start(t, program)
 	if h.Python = document.Python("psycopg2"); h.Python == "" && os.Getenv("TEST_TIER") != "" {
-		t.Error("there is no python3 with the module psycopg2; .ci/run has to install it")
+		t.Error("there is no python3 with the module psycopg2; run tools/install python-tools")
 	}
 	h.Env = append(h.Env, "PGHOST="+pg.sandbox.dir, "PGDATABASE=whole", "PGUSER=postgres", "PGSSLMODE=disable")
 	for _, e := range []struct{ language, file string }{{"sh", "fenced_report.sh"}, {"python", "fenced_report.py"}} {

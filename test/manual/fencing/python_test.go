@@ -33,7 +33,7 @@ func TestPythonFenceInMariaDB(t *testing.T) {
 	t.Parallel()
 	python := document.Python("MySQLdb")
 	if python == "" {
-		prereq.Missing(t, "python3 with the module MySQLdb")
+		prereq.Missing(t, "mysqlclient (tools/install protocol-clients)")
 	}
 	program := filepath.Join(t.TempDir(), "save.py")
 	ok(t, os.WriteFile(program, []byte(saveInMariaDB), 0o600))

@@ -11,7 +11,7 @@
 			<dependency>
 				<groupId>io.netty</groupId>
 				<artifactId>netty-bom</artifactId>
-				<version>4.2.18.Final</version>
+				<version>4.2.22.Final</version>
 				<type>pom</type>
 				<scope>import</scope>
 			</dependency>
@@ -21,17 +21,17 @@
 		<dependency>
 			<groupId>org.springframework.integration</groupId>
 			<artifactId>spring-integration-redis</artifactId>
-			<version>7.2.0</version>
+			<version>7.2.1</version>
 		</dependency>
 		<dependency>
 			<groupId>org.springframework.integration</groupId>
 			<artifactId>spring-integration-test</artifactId>
-			<version>7.2.0</version>
+			<version>7.2.1</version>
 		</dependency>
 		<dependency>
 			<groupId>io.lettuce</groupId>
 			<artifactId>lettuce-core</artifactId>
-			<version>7.5.0.RELEASE</version>
+			<version>7.9.0.RELEASE</version>
 		</dependency>
 		<dependency>
 			<groupId>redis.clients</groupId>
@@ -41,7 +41,7 @@
 		<dependency>
 			<groupId>org.redisson</groupId>
 			<artifactId>redisson</artifactId>
-			<version>4.8.0</version>
+			<version>4.9.0</version>
 		</dependency>
 		<dependency>
 			<groupId>io.netty</groupId>
@@ -58,17 +58,17 @@
 		<dependency>
 			<groupId>org.jooq</groupId>
 			<artifactId>joor</artifactId>
-			<version>0.9.15</version>
+			<version>0.9.16</version>
 		</dependency>
 		<dependency>
 			<groupId>org.awaitility</groupId>
 			<artifactId>awaitility</artifactId>
-			<version>4.3.0</version>
+			<version>4.4.1</version>
 		</dependency>
 		<dependency>
 			<groupId>org.junit.platform</groupId>
 			<artifactId>junit-platform-console-standalone</artifactId>
-			<version>6.0.1</version>
+			<version>6.1.3</version>
 		</dependency>
 	</dependencies>
 </project>

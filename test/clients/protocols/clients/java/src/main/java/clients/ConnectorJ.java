@@ -7,7 +7,7 @@ final class ConnectorJ {
 	private ConnectorJ() {}
 
 	public static void main(String[] arguments) {
-		var operations = new Jdbc("jdbc:mysql:").operations();
+		var operations = new Jdbc("jdbc:mysql:", "").operations();
 		operations.put("cursors", ConnectorJ::cursors);
 		Check.run(arguments, com.mysql.cj.jdbc.Driver.class.getPackage().getImplementationVersion(), operations);
 	}

@@ -11,9 +11,11 @@ import java.util.Map;
 final class Jdbc {
 	/** The start of the JDBC URL. */
 	private final String scheme;
+	private final String options;
 
-	Jdbc(String scheme) {
+	Jdbc(String scheme, String options) {
 		this.scheme = scheme;
+		this.options = options;
 	}
 
 	Map<String, Check.Operation> operations() {
@@ -27,7 +29,7 @@ final class Jdbc {
 	}
 
 	private Connection connect(String host, int port) throws SQLException {
-		return DriverManager.getConnection(scheme + "//" + host + ":" + port + "/", "worker", "");
+		return DriverManager.getConnection(scheme + "//" + host + ":" + port + "/" + options, "worker", "");
 	}
 
 	private void lock(String host, int port) throws Exception {

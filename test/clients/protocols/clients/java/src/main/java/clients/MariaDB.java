@@ -5,6 +5,7 @@ final class MariaDB {
 	private MariaDB() {}
 
 	public static void main(String[] arguments) {
-		Check.run(arguments, org.mariadb.jdbc.util.VersionFactory.getInstance().getVersion(), new Jdbc("jdbc:mariadb:").operations());
+		var operations = new Jdbc("jdbc:mariadb:", "?sslMode=disable").operations(); // the driver requires TLS by default
+		Check.run(arguments, org.mariadb.jdbc.util.VersionFactory.getInstance().getVersion(), operations);
 	}
 }
