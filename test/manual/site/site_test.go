@@ -46,7 +46,7 @@ func TestMakeSiteNamesMissingTools(t *testing.T) {
 	if err == nil {
 		t.Fatalf("make site succeeded without its tools:\n%s", output)
 	}
-	for _, want := range []string{"default-jdk-headless", "maven", "npm", "python3-venv", "install site"} {
+	for _, want := range []string{"Python 3.15", "Node.js 26", "JDK 25", "Maven 3.10"} {
 		if !strings.Contains(string(output), want) {
 			t.Errorf("the output lacks %q:\n%s", want, output)
 		}
