@@ -27,7 +27,7 @@ class JsonTest {
 
 	@ParameterizedTest
 	@ValueSource(strings = {"", " ", "{", "[1,]", "{\"a\"}", "{a:1}", "01", "1.", "+1", "-", "NaN", "tru", "\"a", "\"\\x\"",
-			"\"\\u12g4\"", "\"a\nb\"", "1 2", "\"\\", "[[", "]"})
+			"\"\\u12g4\"", "\"\\x1234\"", "\"\\u+123\"", "\"\\u123", "\"a\nb\"", "1 2", "\"\\", "[[", "]"})
 	void rejectsInvalidJson(String text) {
 		assertThrows(IllegalArgumentException.class, () -> Json.read(text));
 	}
