@@ -21,7 +21,7 @@ const roundTrip = 20 * time.Millisecond
 
 // Each restarted node becomes the leader, so each release leads the other while their writes overlap.
 func TestRollingUpgradeAndRollbackAtADistance(t *testing.T) {
-	nodes := newDistantCluster(t)
+	nodes := newDistantCluster(t, roundTrip)
 	nodes.start(t, previous)
 	nodes.awaitReady(t)
 	nodes.awaitVersion(t, command.PreviousVersion)
@@ -43,9 +43,15 @@ func TestRollingUpgradeAndRollbackAtADistance(t *testing.T) {
 	load.awaitProgress(t)
 	load.stop()
 	nodes.awaitEqualHashes(t)
+	leases.checkHolders(t, nodes)
+}
+
+// checkHolders checks that each node knows the leases that are held.
+func (l *ledger) checkHolders(t *testing.T, nodes group) {
+	t.Helper()
 	for _, n := range nodes {
 		found := n.holders(t)
-		for _, want := range leases.held {
+		for _, want := range l.held {
 			if got := found[want.name]; len(got) != 1 || got[0].FencingToken != want.fencingToken {
 				t.Fatalf("%v: lock %s has the holders %+v, want the fencing token %d", n, want.name, got, want.fencingToken)
 			}
@@ -54,7 +60,7 @@ func TestRollingUpgradeAndRollbackAtADistance(t *testing.T) {
 }
 
 // newDistantCluster returns three nodes with mutual TLS, each behind a delay.
-func newDistantCluster(t *testing.T) group {
+func newDistantCluster(t *testing.T, roundTrip time.Duration) group {
 	addresses := harness.FreeAddresses(6)
 	clients, backends := addresses[:3], addresses[3:]
 	var fronts []string
@@ -83,7 +89,18 @@ func newDistantCluster(t *testing.T) group {
 func (l *ledger) acquireOverlapping(t *testing.T, nodes group, leader *node) error {
 	t.Helper()
 	before, start := leader.status(t).Index, time.Now()
+	l.acquireAtIntervals(t, nodes, roundTrip/8)
 
+	entries, roundTrips := leader.status(t).Index-before, uint64(time.Since(start)/roundTrip)
+	if entries < 2*roundTrips {
+		return fmt.Errorf("%v has applied %d entries in %d round trips", leader, entries, roundTrips)
+	}
+	return nil
+}
+
+// acquireAtIntervals acquires new locks through all nodes. No request waits for the one before it.
+func (l *ledger) acquireAtIntervals(t *testing.T, nodes group, interval time.Duration) {
+	t.Helper()
 	batch := make([]lease, 200)
 	var requests sync.WaitGroup
 	for i := range batch {
@@ -93,17 +110,11 @@ func (l *ledger) acquireOverlapping(t *testing.T, nodes group, leader *node) err
 				t.Error(err)
 			}
 		})
-		time.Sleep(roundTrip / 8)
+		time.Sleep(interval)
 	}
 	requests.Wait()
 	if t.Failed() {
 		t.FailNow()
 	}
 	l.held = append(l.held, batch...)
-
-	entries, roundTrips := leader.status(t).Index-before, uint64(time.Since(start)/roundTrip)
-	if entries < 2*roundTrips {
-		return fmt.Errorf("%v has applied %d entries in %d round trips", leader, entries, roundTrips)
-	}
-	return nil
 }

@@ -5,13 +5,14 @@ package torture
 import (
 	"cmp"
 	"fmt"
+	"net/http"
 	"testing"
 	"time"
 )
 
 // TestDistantCluster runs the workloads on nodes that are so far apart that their writes overlap. TCP loses
-// packets between all nodes, and then the leader is killed. For all kinds of faults, run TestTorture with
-// -torture.distance.
+// packets between all nodes, each node takes over leadership, and then the leader is killed. For all kinds
+// of faults, run TestTorture with -torture.distance.
 func TestDistantCluster(t *testing.T) {
 	roundTrip := cmp.Or(*distance, 30*time.Millisecond)
 	r := newDistantTestRun(t, roundTrip)
@@ -22,6 +23,11 @@ func TestDistantCluster(t *testing.T) {
 	r.losePeerPackets(2 * time.Second)
 	r.checkRecovery()
 	r.awaitOverlap(roundTrip)
+
+	for _, n := range r.c.nodes {
+		r.transferLeadership(n)
+		r.awaitOverlap(roundTrip)
+	}
 
 	r.crashLeader()
 	r.checkRecovery()
@@ -35,9 +41,18 @@ func TestDistantCluster(t *testing.T) {
 	fmt.Printf("distant cluster: %s\n%s\n%s\n", measureCoverage(r.history, load), lin, redis)
 }
 
-// awaitOverlap waits until the cluster commits clearly more than one entry per round trip.
+// Below this round trip, the rate of entries depends more on the machine than on their overlap.
+const minCountedRoundTrip = 10 * time.Millisecond
+
+// awaitOverlap waits until the cluster commits clearly more than one entry per round trip. If that
+// round trip is short, it only gives a new leader time to measure its distances, and to work at them.
 func (r *testRun) awaitOverlap(roundTrip time.Duration) {
 	r.t.Helper()
+	if roundTrip < minCountedRoundTrip {
+		time.Sleep(3 * time.Second)
+		return
+	}
+
 	var progress struct {
 		Index uint64 `json:"applied_index"`
 	}
@@ -60,6 +75,21 @@ func (r *testRun) awaitOverlap(roundTrip time.Duration) {
 	})
 	if err != nil {
 		r.t.Fatalf("the entries do not overlap: %v", err)
+	}
+}
+
+// transferLeadership makes n the leader.
+func (r *testRun) transferLeadership(n *node) {
+	r.t.Helper()
+	err := eventually(startTimeout, func() error {
+		err := n.call(http.MethodPost, "/v1/cluster/transfer", fmt.Sprintf(`{"to":%q}`, n.name), nil)
+		if r.c.leader() != n {
+			return cmp.Or(err, errNotYet)
+		}
+		return nil
+	})
+	if err != nil {
+		r.t.Fatalf("%s does not lead after a transfer: %v", n.name, err)
 	}
 }
 
