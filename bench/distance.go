@@ -10,12 +10,20 @@ import (
 	"time"
 )
 
-// distances are the round trips between the nodes, each with the number of acquires in a round. A
-// round must end within a third of the TTL, or renewals would add to the load.
-var distances = []struct {
+// A distance is a round trip between the nodes, with a load.
+type distance struct {
 	roundTrip time.Duration
-	acquires  int
-}{{2 * time.Millisecond, 500}, {70 * time.Millisecond, 70}}
+	perSecond float64 // the average rate of acquires
+	// The acquires in a round. It must end within a third of the TTL, or renewals would add to the load.
+	acquires    int
+	hasHandoffs bool // they do not depend on the rate, so one row for each round trip measures them
+}
+
+var distances = []distance{
+	{roundTrip: 2 * time.Millisecond, perSecond: 500, acquires: 500, hasHandoffs: true},
+	{roundTrip: 2 * time.Millisecond, perSecond: 60, acquires: 90},
+	{roundTrip: 70 * time.Millisecond, perSecond: 14, acquires: 40, hasHandoffs: true},
+}
 
 // places are the nodes whose addresses a client gets, out of a list that ends with the leader.
 var places = []struct {
@@ -79,14 +87,19 @@ func (r *distanceResults) measure(ctx context.Context, o *options, shared string
 	run := newResults(ctx, o, nil, shared)
 	r.Date, r.Version, r.Machine = run.Date, run.Version, run.Machine
 	for _, d := range distances {
-		result := distanceResult{RoundTrip: milliseconds(int64(d.roundTrip)), Acquires: o.rounds * d.acquires}
+		result := distanceResult{RoundTrip: milliseconds(int64(d.roundTrip)), PerSecond: d.perSecond, Acquires: o.rounds * d.acquires}
 		if result.Ping, err = ping(d.roundTrip); err != nil {
 			return err
 		}
-		if result.Ours, _, err = distantOurs.measure(ctx, o, shared, d.roundTrip, d.acquires); err != nil {
-			return err
-		}
-		if result.Etcd, r.Etcd, err = distantEtcd.measure(ctx, o, shared, d.roundTrip, d.acquires); err != nil {
+		err = distantOurs.with(ctx, o, shared, d, func(ctx context.Context, ours *distantCluster) error {
+			return distantEtcd.with(ctx, o, shared, d, func(ctx context.Context, etcd *distantCluster) error {
+				pause(ctx, o.time) // until the work of starting is over
+				err := d.compare(ctx, o.rounds, ours, etcd)
+				result.Ours, result.Etcd, r.Etcd = ours.runs, etcd.runs, etcd.service.version
+				return err
+			})
+		})
+		if err != nil {
 			return err
 		}
 		r.Distances = append(r.Distances, result)
@@ -94,68 +107,115 @@ func (r *distanceResults) measure(ctx context.Context, o *options, shared string
 	return nil
 }
 
-// measure starts the system, and returns a run for each place.
-func (s distantSystem) measure(ctx context.Context, o *options, shared string, roundTrip time.Duration, acquires int) (runs []placeRun, version string, err error) {
+// distantCluster is a running distantSystem.
+type distantCluster struct {
+	*bench
+	system distantSystem
+	urls   []string   // the leader's is last
+	runs   []placeRun // one for each place that has been measured
+}
+
+// with starts the system, runs work, and fails if the leader has changed meanwhile.
+func (s distantSystem) with(ctx context.Context, o *options, shared string, d distance, work func(context.Context, *distantCluster) error) error {
 	start := func(ctx context.Context, h *host) (*service, error) {
-		h.roundTrip = roundTrip
+		h.roundTrip = d.roundTrip
 		return s.start(ctx, h)
 	}
-	err = withSystem(ctx, o, shared, start, func(ctx context.Context, b *bench) error {
-		version = b.service.version
-		pause(ctx, o.time) // until the work of starting is over
-		b.warmUp, b.time = max(b.warmUp, 10*roundTrip), max(b.time, 80*roundTrip)
+	return withSystem(ctx, o, shared, start, func(ctx context.Context, b *bench) error {
+		b.warmUp = max(b.warmUp, 10*d.roundTrip)
+		b.time = max(b.time, 80*d.roundTrip)
 		leader, err := s.leader(ctx, b.service)
 		if err != nil {
 			return err
 		}
+
 		afterLeader := slices.Index(b.service.urls, leader) + 1
 		urls := slices.Concat(b.service.urls[afterLeader:], b.service.urls[:afterLeader])
-		for _, p := range places {
-			progress("%v: %s, at %s", roundTrip, s.name, p.name)
-			b := b.through(s.connect(urls[p.from:p.to]))
-			p50, p99, err := b.independentAcquires(ctx, o.rounds, acquires)
-			if err != nil {
-				return err
-			}
-			handoffs, err := b.handoff(ctx, contenders)
-			if err != nil {
-				return err
-			}
-			runs = append(runs, placeRun{p.name, p50, p99, handoffs.PerSecond})
+		if err := work(ctx, &distantCluster{bench: b, system: s, urls: urls}); err != nil {
+			return err
 		}
+
 		last, err := s.leader(ctx, b.service)
 		if err == nil && last != leader {
 			return fmt.Errorf("the leader of %s changed during the measurement", s.name)
 		}
 		return err
 	})
-	return runs, version, err
 }
 
-// independentAcquires returns the latency in milliseconds of acquires that do not wait for each
-// other. They share one client, which the libraries of both systems allow.
-func (b *bench) independentAcquires(ctx context.Context, rounds, perRound int) (p50, p99 float64, err error) {
-	c, err := b.service.dial(ctx, 0)
-	if err != nil {
-		return 0, 0, err
-	}
-	defer c.close()
-	random := rand.New(rand.NewPCG(1, 2)) // the same Poisson arrivals for each system
-	gap := func() time.Duration { return time.Duration(random.ExpFloat64() * float64(b.host.roundTrip)) }
-	if _, err := openLoop(ctx, c, perRound/5, gap); err != nil { // the warm-up
-		return 0, 0, err
-	}
-	all := newRecords(1)[0]
-	for range rounds {
-		latencies, err := openLoop(ctx, c, perRound, gap)
+// compare adds a run for each place to each cluster.
+func (d distance) compare(ctx context.Context, rounds int, clusters ...*distantCluster) error {
+	for _, p := range places {
+		progress("%v, %.0f acquires a second: at %s", d.roundTrip, d.perSecond, p.name)
+		var benches []*bench
+		for _, c := range clusters {
+			benches = append(benches, c.through(c.system.connect(c.urls[p.from:p.to])))
+		}
+		latencies, err := d.independentAcquires(ctx, rounds, benches)
 		if err != nil {
-			return 0, 0, err
+			return err
 		}
-		for _, d := range latencies {
-			all.add(d)
+
+		for i, c := range clusters {
+			times := latencies[i].times
+			run := placeRun{Place: p.name, P50: milliseconds(times.ValueAtQuantile(50)), P99: milliseconds(times.ValueAtQuantile(99))}
+			if d.hasHandoffs {
+				handoffs, err := benches[i].handoff(ctx, contenders)
+				if err != nil {
+					return err
+				}
+				run.Handoffs = handoffs.PerSecond
+			}
+			c.runs = append(c.runs, run)
 		}
 	}
-	return milliseconds(all.times.ValueAtQuantile(50)), milliseconds(all.times.ValueAtQuantile(99)), nil
+	return nil
+}
+
+// independentAcquires returns, for each system, the latencies of acquires that do not wait for each
+// other. They share one client, which the libraries of both systems allow.
+func (d distance) independentAcquires(ctx context.Context, rounds int, benches []*bench) ([]record, error) {
+	var clients []client
+	for _, b := range benches {
+		c, err := b.service.dial(ctx, 0)
+		if err != nil {
+			return nil, err
+		}
+		defer c.close()
+		clients = append(clients, c)
+	}
+	return d.alternate(ctx, rounds, clients)
+}
+
+// alternate warms the clients up, and returns their latencies. They take turns, and each round begins
+// with another one, so that a change in the machine's speed affects all alike.
+func (d distance) alternate(ctx context.Context, rounds int, clients []client) ([]record, error) {
+	for _, c := range clients {
+		if _, err := openLoop(ctx, c, d.acquires/5, d.arrivals(0)); err != nil {
+			return nil, err
+		}
+	}
+
+	records := newRecords(len(clients))
+	for round := range rounds {
+		for turn := range clients {
+			i := (round + turn) % len(clients)
+			latencies, err := openLoop(ctx, clients[i], d.acquires, d.arrivals(round))
+			if err != nil {
+				return nil, err
+			}
+			for _, took := range latencies {
+				records[i].add(took)
+			}
+		}
+	}
+	return records, nil
+}
+
+// arrivals returns a source of the gaps between Poisson arrivals, which depend only on the round.
+func (d distance) arrivals(round int) func() time.Duration {
+	random := rand.New(rand.NewPCG(1, uint64(round)))
+	return func() time.Duration { return time.Duration(random.ExpFloat64() / d.perSecond * float64(time.Second)) }
 }
 
 // openLoop starts n acquires of different locks on schedule, and returns their latencies. It

@@ -39,11 +39,38 @@ func TestOpenLoopCountsQueueingButNotReleases(t *testing.T) {
 	})
 }
 
+// loggedServer appends its name to a log at each acquire.
+type loggedServer struct {
+	name string
+	log  *string
+}
+
+func (s loggedServer) lock(context.Context, string) (held, error) {
+	*s.log += s.name
+	return s, nil
+}
+
+func (loggedServer) unlock(context.Context) error { return nil }
+
+func (loggedServer) close() {}
+
+func TestDistantSystemsTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log string
+		clients := []client{loggedServer{"a", &log}, loggedServer{"b", &log}}
+		records, err := distance{perSecond: 1, acquires: 1}.alternate(t.Context(), 3, clients)
+		if err != nil || log != "abbaab" || records[0].times.TotalCount() != 3 {
+			t.Errorf("got the order %q and %v, want abbaab with three samples each", log, err)
+		}
+	})
+}
+
 func TestDistanceTableShowsWinsAndLosses(t *testing.T) {
 	r := &distanceResults{Distances: []distanceResult{{
-		Ping: 70.4, Ours: []placeRun{{"a follower", 210, 300, 12}}, Etcd: []placeRun{{"a follower", 140, 150, 3}},
+		Ping: 70.4, PerSecond: 14, Acquires: 200,
+		Ours: []placeRun{{"a follower", 210, 300, 12}}, Etcd: []placeRun{{"a follower", 140, 150, 3}},
 	}}}
-	if text, want := r.summary(), "| 70.4 ms | a follower | 210 / 300 | 140 / 150 | 12.0 | 3.00 |"; !strings.Contains(text, want) {
+	if text, want := r.summary(), "| 70.4 ms | 14 | 200 | a follower | 210 / 300 | 140 / 150 | 12.0 | 3.00 |"; !strings.Contains(text, want) {
 		t.Errorf("the page does not have %q:\n%s", want, text)
 	}
 }
