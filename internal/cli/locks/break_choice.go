@@ -1,13 +1,10 @@
 package locks
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
-	"strings"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
@@ -50,7 +47,7 @@ func (b *BreakCmd) choose(ctx context.Context, console *cmdutil.Console, server 
 	case b.Yes:
 		return tokens, nil
 	}
-	return tokens, confirm(ctx, console.In, console.Err, "\n"+b.question(tokens)+" [y/N] ")
+	return tokens, cmdutil.Confirm(ctx, console.In, console.Err, "\n"+b.question(tokens)+" [y/N] ")
 }
 
 // selectedTokens returns the distinct fencing tokens of the holders that the flags select, in
@@ -117,35 +114,4 @@ func (b *BreakCmd) question(tokens []uint64) string {
 		return fmt.Sprintf("Break %s at once? The work may still be running.", leases)
 	}
 	return fmt.Sprintf("Break %s, and pass the lock on when the work has stopped?", leases)
-}
-
-// confirm asks a yes/no question. Cancelling ctx means no, and leaves a goroutine reading from in.
-func confirm(ctx context.Context, in io.Reader, out io.Writer, question string) error {
-	if _, err := io.WriteString(out, question); err != nil {
-		return err
-	}
-
-	answer := make(chan string, 1)
-	go func() {
-		// A read error means no.
-		line, _ := bufio.NewReader(io.LimitReader(in, 4096)).ReadString('\n')
-		answer <- line
-	}()
-
-	select {
-	case <-ctx.Done():
-		return exitcode.With(exitcode.Interrupted, errors.New("interrupted; nothing was broken"))
-	case line := <-answer:
-		switch strings.ToLower(strings.TrimSpace(line)) {
-		case "y", "yes":
-			return nil
-		}
-	}
-	return exitcode.With(exitcode.Failure, errors.New("nothing was broken"))
-}
-
-// isInteractive reports whether in is a terminal.
-func isInteractive(in io.Reader) bool {
-	w, ok := in.(io.Writer)
-	return ok && cmdutil.IsTerminal(w)
 }
