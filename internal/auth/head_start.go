@@ -19,7 +19,7 @@ func (a *Authenticator) CheckHeadStart(caller Caller, headStart time.Duration) e
 	if index == nil {
 		return errNotReady
 	}
-	principal := index.current(caller.credential.principal)
+	principal := index.current(caller.credential)
 	switch {
 	case principal == nil:
 		return errUnknownSecret

@@ -6,20 +6,23 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 )
 
-// An open connection stays logged in for as long as its access token has the same proof. Each new
-// field of an access token must be added here.
+// A connection without a secret stays logged in for as long as its access token has the same proof.
+// Each new field of an access token must be added here.
 func TestWhichFieldsArePartOfTheProof(t *testing.T) {
 	changes := map[string]struct {
 		value   string
 		isProof bool
 	}{
-		"sha256":      {`"hash"`, true},
 		"issuer":      {`"https://issuer.example"`, true},
 		"audience":    {`"locks"`, true},
 		"claims":      {`{name: "ref" values: "main"}`, true},
 		"certificate": {`"web.example"`, true},
 
-		"sha1_twice":      {`"hash"`, false}, // it changes only together with sha256
+		// Each request looks its secret up again.
+		"sha256":      {`"hash"`, false},
+		"sha1_twice":  {`"hash"`, false},
+		"old_secrets": {`{expires: 1}`, false},
+
 		"name":            {`"web"`, false},
 		"rights":          {`"admin"`, false},
 		"expires":         {"1", false}, // each request checks it

@@ -18,6 +18,18 @@ func putAccess(name string, rights ...string) *command.Command {
 	}})
 }
 
+// putWithOldSecrets stores an access token that has n old secrets.
+func putWithOldSecrets(name string, n int) *command.Command {
+	put := putAccess(name, "admin")
+	token := put.GetPutAccessToken().GetAccessToken()
+	for i := range byte(n) {
+		token.OldSecrets = append(token.OldSecrets, &command.OldSecret{
+			Sha256: bytes.Repeat([]byte{i}, 32), Sha1Twice: bytes.Repeat([]byte{i}, 20), Expires: 8,
+		})
+	}
+	return put
+}
+
 func removeAccess(name string) *command.Command {
 	return command.FromRemoveAccessToken(&command.RemoveAccessToken{Name: name})
 }
@@ -37,7 +49,7 @@ func (m *model) accessCommand(c *command.Command) *Outcome {
 		m.access = map[string]bool{}
 	}
 	if p := c.GetPutAccessToken(); p != nil {
-		if p.GetAccessToken().GetName() == "" {
+		if p.GetAccessToken().GetName() == "" || len(p.GetAccessToken().GetOldSecrets()) > 3 {
 			return &mInvalid
 		}
 		m.access[p.GetAccessToken().GetName()] = true
@@ -164,5 +176,26 @@ func TestIdentity(t *testing.T) {
 	out, _ = table.Apply(2, []*command.Command{command.FromHandOver(&command.HandOver{Name: "db", Key: pad("a"), To: "ben"})})
 	if out[0].Code != NoSuccessor {
 		t.Errorf("handed over to the wrong owner: %v", out[0])
+	}
+}
+
+func TestInvalidOldSecretsAreRejected(t *testing.T) {
+	for want, damage := range map[string]func(*command.AccessToken){
+		"at most 3":        func(a *command.AccessToken) { a.OldSecrets = append(a.OldSecrets, a.OldSecrets[0]) },
+		"malformed":        func(a *command.AccessToken) { a.OldSecrets[1].Sha256 = []byte{1} },
+		"are malformed":    func(a *command.AccessToken) { a.OldSecrets[2].Sha1Twice = nil },
+		"an expiry time":   func(a *command.AccessToken) { a.OldSecrets[0].Expires = 0 },
+		"without a secret": func(a *command.AccessToken) { a.Sha256, a.Certificate = nil, "web.example" },
+	} {
+		token := putWithOldSecrets("web", MaxOldSecrets).GetPutAccessToken().GetAccessToken()
+		if err := CheckAccessToken(token); err != nil {
+			t.Fatal(err)
+		}
+
+		damage(token)
+
+		if err := CheckAccessToken(token); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got the error %v, want one with %q", err, want)
+		}
 	}
 }

@@ -26,6 +26,14 @@ func endsSessionsNow(cmds []*command.Command) bool {
 	return slices.ContainsFunc(cmds, func(c *command.Command) bool { return c.GetEndSessions().GetNow() })
 }
 
+// stopsAttempt reports whether cmds has a stop for the attempt of a task's event, whose Now is as given.
+func stopsAttempt(cmds []*command.Command, e Event, now bool) bool {
+	return slices.ContainsFunc(cmds, func(c *command.Command) bool {
+		stop := c.GetControlTask()
+		return stop.GetName() == e.Lock && stop.GetToken() == e.Token && stop.GetNow() == now
+	})
+}
+
 // stopping checks that an operator has asked for the lease or task claim me to stop, and records it.
 func (hc *historyChecker) stopping(me chkKey, e Event, cmds []*command.Command) error {
 	h := hc.live[me]
@@ -38,7 +46,7 @@ func (hc *historyChecker) stopping(me chkKey, e Event, cmds []*command.Command) 
 			c.GetBreak().GetStop() && selects(c.GetBreak(), h) ||
 			c.GetForgetTask().GetStop() && c.GetForgetTask().GetName() == e.Lock
 	})
-	if !isRequested {
+	if !isRequested && !stopsAttempt(cmds, e, false) {
 		return violation("S4", "stopped without a command")
 	}
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -377,7 +378,8 @@ func (hc *historyChecker) endReason(x *chkTask, h *chkLease, e Event, cmds []*co
 			f := c.GetFinishTask()
 			if f != nil && f.GetName() == name && f.GetKey() == key && f.GetFailed() == (e.Kind == EventTaskFailed) {
 				x.result = e.Task.Text
-				if e.Task.Text == f.GetText() {
+				hasStopError := h.isStopping && hc.level >= command.VersionStopErrors
+				if hasStopError && strings.HasPrefix(e.Task.Text, "stopped by ") || !hasStopError && e.Task.Text == f.GetText() {
 					return nil
 				}
 			}
@@ -389,7 +391,8 @@ func (hc *historyChecker) endReason(x *chkTask, h *chkLease, e Event, cmds []*co
 			f := c.GetFinishTask()
 			return f.GetName() == name && f.GetKey() == key && !f.GetFailed()
 		})
-		if !isRefusedSuccess && !isReleasedByHolder(cmds, e.Key, h) && !endsSessionsNow(cmds) {
+		isImmediate := endsSessionsNow(cmds) || stopsAttempt(cmds, e, true)
+		if !isRefusedSuccess && !isReleasedByHolder(cmds, e.Key, h) && !isImmediate {
 			return hc.checkExpiry(hc.termOf(h))
 		}
 	case EventTaskTakenBack:

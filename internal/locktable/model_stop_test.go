@@ -77,6 +77,49 @@ func (m *model) forgetAndStop(claimant *mClaim) Outcome {
 	return Outcome{Code: Done, Deadline: deadline}
 }
 
+// stopAttempt is a ControlTask with the action stop.
+func (m *model) stopAttempt(cmd *command.ControlTask) Outcome {
+	if !m.okName(cmd.GetName()) || cmd.GetOwner() == "" || !m.okText(cmd.GetOwner(), "") || cmd.GetToken() == 0 {
+		return mInvalid
+	}
+
+	task := m.task(cmd.GetName())
+	if task == nil {
+		return Outcome{Code: NoTask}
+	}
+	claimant := m.claimant(task)
+	if claimant == nil || claimant.token != cmd.GetToken() || claimant.isStopping() && claimant.stop.DeletesTask {
+		return Outcome{Code: TaskChanged, Task: m.taskInfo(task)}
+	}
+
+	if cmd.GetNow() {
+		m.cause = mCause{cmd.GetOwner(), cmd.GetReason()}
+		m.endClaims([]*mClaim{claimant}, EventExpired, nil)
+		m.cause = mCause{}
+		return Outcome{Code: Done}
+	}
+	if !claimant.isStopping() && !m.fits("", cmd.GetOwner()+cmd.GetReason()) {
+		return Outcome{Code: TooMuchText}
+	}
+	return Outcome{Code: Done, Deadline: m.stopLeases([]*mClaim{claimant}, mMark(cmd.GetOwner(), cmd.GetReason()))}
+}
+
+// recordStop gives a task the error of an attempt that is ending, if an operator has stopped its claim.
+func (m *model) recordStop(task *mTask, claim *mClaim) {
+	cause := m.cause
+	if cause == (mCause{}) && claim.isStopping() {
+		cause = mCause{claim.stop.By, claim.stop.Reason}
+	}
+	if cause == (mCause{}) || m.level < command.VersionStopErrors {
+		return
+	}
+
+	task.text = "stopped by " + cmp.Or(DisplayOwner(cause.by), "an operator")
+	if cause.reason != "" {
+		task.text += ": " + cause.reason
+	}
+}
+
 // tellHolder notes that a renewal of the claim, which may be nil, has been refused.
 func (m *model) tellHolder(claim *mClaim) {
 	if claim.isStopping() && claim.session != "" && claim.fixedDeadline == 0 {

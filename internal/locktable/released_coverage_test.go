@@ -34,6 +34,7 @@ var lastOf = map[uint32]struct {
 	10: {Conflict, EventTaskOutdated},
 	11: {Conflict, EventTaskOutdated},
 	12: {Conflict, EventTaskStopping},
+	13: {Conflict, EventTaskStopping},
 }
 
 // level5Fields are the fields that level 5 added to existing commands.

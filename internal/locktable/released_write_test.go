@@ -75,8 +75,10 @@ func completeLog(seed int64) (entries []*command.Entry, missing []string) {
 		b.add(e.now, e.cmds...)
 	}
 	b.add(1, append(accessCommands(), quotaCommands()...)...)
+	b.add(1, level13AccessCommands()...)
 
 	b.addScript(level12Cases())
+	b.addScript(level13Script)
 	b.add(0, command.FromCalendar(&command.Calendar{At: 1, Force: true}), command.FromConfigure(&command.Configure{Settings: smallSettings()}))
 
 	b.addRandomEntries(seed)

@@ -112,6 +112,13 @@ func (s *swarm) forgetTask() *command.Command {
 }
 
 func (s *swarm) controlTask() *command.Command {
+	if s.table.Level() >= command.VersionStopErrors && s.rng.Intn(3) == 0 {
+		name := s.task()
+		return command.FromControlTask(&command.ControlTask{
+			Name: name, Action: command.TaskControl_CONTROL_STOP, Token: s.table.tasks.Describe(name).Token, Now: s.rng.Intn(2) == 0,
+			Owner: "ada", Reason: s.text(),
+		})
+	}
 	return command.FromControlTask(&command.ControlTask{
 		Name: s.task(), Action: command.TaskControl(s.upTo(3)), Owner: "ada", Duration: s.ticks(4) - s.tick, Reason: s.text(),
 	})

@@ -280,7 +280,13 @@ func (s *swarm) caller(key string) (session string, request uint64) {
 	return "", 0
 }
 
-func (s *swarm) sequenceNumber() uint64 { return maybe(s, "sequence numbers", uint64(len(s.sent))) }
+func (s *swarm) sequenceNumber() uint64 {
+	number := uint64(len(s.sent))
+	if s.oneIn(16) {
+		number = 1 // a busy session has forgotten it
+	}
+	return maybe(s, "sequence numbers", number)
+}
 
 // retry repeats a recent command, perhaps as a new request that waits differently.
 func (s *swarm) retry() *command.Command {
@@ -326,6 +332,9 @@ func (s *swarm) accessToken() *command.Command {
 		{Sha256: make([]byte, 32), Sha1Twice: make([]byte, 20), By: "ada", Created: 1, Expires: 2},
 		{Issuer: "issuer", Audience: "locks", Claims: []*command.Claimed{{Name: "sub", Values: []string{"ci"}}}},
 	})
+	if a.GetSha256() != nil && s.oneIn(2) {
+		a.OldSecrets = []*command.OldSecret{{Sha256: make([]byte, 32), Sha1Twice: make([]byte, 20), Expires: 3}}
+	}
 	a.Name, a.Rights = s.identity(), []string{"lock:*"}
 	a.MaxLocks, a.MaxWaiting, a.MaxSessions, a.MaxTasks, a.MaxRateLimits = s.upTo(5)-1, s.upTo(4)-1, s.upTo(2)-1, s.upTo(2)-1, s.upTo(2)-1
 	return command.FromPutAccessToken(&command.PutAccessToken{AccessToken: a, Seen: seen})

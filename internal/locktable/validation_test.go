@@ -34,12 +34,16 @@ func TestMalformedCommandIsInvalid(t *testing.T) {
 	for i := range MaxTxnLocks + 1 {
 		tooLarge.Watch = append(tooLarge.Watch, fmt.Sprint(i))
 	}
+	pauseOfAttempt := control(command.TaskControl_CONTROL_PAUSE)
+	pauseOfAttempt.GetControlTask().Token = 1
 	unknownSuccess := command.FromFinishTask(&command.FinishTask{Name: "job", Key: pad("c"), Unknown: true})
 
 	for name, c := range map[string]struct {
 		cmd  *command.Command
 		want string
 	}{
+		"stop of no attempt":     {control(command.TaskControl_CONTROL_STOP), "must have the fencing token"},
+		"pause of one attempt":   {pauseOfAttempt, "only a stop"},
 		"tree for a whole set":   {parse("acquire k set=a/,b/ tree=1 ttl=1"), "not for the whole request"},
 		"window for a whole set": {parse("acquire k set=a,b per=1 ttl=1"), "not for the whole request"},
 		"take for a whole set":   {parse("acquire k set=a,b take=2 ttl=1"), "not for the whole request"},
@@ -68,8 +72,8 @@ func TestMalformedCommandIsInvalid(t *testing.T) {
 		"period that ends before 0": {parse("task claim k job ttl=1 to=-1"), "end after its start"},
 		"waiter that cannot start":  {parse("task claim k job ttl=1 every=100 from=100 to=200 wait=1 cannot-start=busy"), "must not wait"},
 		"unknown success":           {unknownSuccess, "only a failed attempt"},
-		"control without an action": {control(command.TaskControl_CONTROL_UNSPECIFIED), "pause, resume or trigger"},
-		"unknown action":            {control(99), "pause, resume or trigger"},
+		"control without an action": {control(command.TaskControl_CONTROL_UNSPECIFIED), "pause, resume, trigger or stop"},
+		"unknown action":            {control(99), "pause, resume, trigger or stop"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			table := newTable(testSettings())

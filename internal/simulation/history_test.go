@@ -163,7 +163,7 @@ func (c *keyUse) checkStillHeld(w *world, a *attempt) {
 		return
 	case a.op == opAcquire && a.out.Code == locktable.Cancelled: // another copy has taken over its wait
 		return
-	case a.out.Code == locktable.Broken && w.oracle.wasBroken(c):
+	case saysBroken(a.out.Code) && w.oracle.wasBroken(c):
 		return
 	}
 

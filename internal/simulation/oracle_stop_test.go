@@ -7,8 +7,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// This file checks force-releases: S4, and S16, by which a stopping lease keeps its lock until its
-// holder releases it or it expires. Only a Break without Stop excuses a lease from S2.
+// This file checks force-releases and stopped attempts: S4, and S16, by which a stopping lease keeps its
+// lock until its holder releases it or it expires. Only a Break without Stop excuses a lease from S2, and
+// only a stop with Now a task claim.
 
 // hasBreak reports whether cmds has a Break that covers the lease of e, and whose Stop is as given.
 func hasBreak(cmds []*command.Command, e locktable.Event, stop bool) bool {
@@ -69,15 +70,59 @@ func (oc *oracle) checkEndOfStopping(i int, cmds []*command.Command, f *keyRecor
 	}
 }
 
+// hasStop reports whether cmds has a stop for the attempt of e, whose Now is as given.
+func hasStop(cmds []*command.Command, e locktable.Event, now bool) bool {
+	return slices.ContainsFunc(cmds, func(c *command.Command) bool {
+		stop := c.GetControlTask()
+		return stop.GetName() == e.Lock && stop.GetToken() == e.Token && stop.GetNow() == now
+	})
+}
+
+// claimStopped checks and records that entry i has made a task claim stopping. oc.mu is held.
+func (oc *oracle) claimStopped(i int, cmds []*command.Command, f *keyRecord, e locktable.Event) {
+	if f.live() == nil || !hasStop(cmds, e, false) {
+		oc.world.violated("S4", "entry %d stops token %d of task %s without a command for it", oc.entries[i].index, e.Token, e.Lock)
+		return
+	}
+	oc.world.count.add("attempts stopped", 1)
+	f.live().wasStopped = true
+}
+
+// checkEndOfStoppedClaim checks a task claim that ends in entry i, if an operator has stopped it. It has
+// not succeeded, and its error is the operator's. checkStoppedLease covers the time of its end.
+func (oc *oracle) checkEndOfStoppedClaim(i int, cmds []*command.Command, f *keyRecord, e locktable.Event) {
+	g := f.live()
+	if g == nil {
+		return
+	}
+
+	// The claim may have ended otherwise earlier in the same entry.
+	hasStopError := e.Task.Text == "stopped by operator: it hangs"
+	g.wasBrokenAtOnce = hasStop(cmds, e, true) && (hasStopError || e.Kind == locktable.EventTaskTakenBack)
+	if !g.wasStopped {
+		return
+	}
+
+	oc.world.judged("S16", "ends of stopping claims")
+	if e.Kind == locktable.EventTaskDone || e.Kind != locktable.EventTaskTakenBack && !hasStopError {
+		oc.world.violated("S16", "entry %d ends (%d) the stopping claim of task %s with the text %q", oc.entries[i].index, e.Kind, e.Lock, e.Task.Text)
+	}
+}
+
 // checkNotRenewed checks the outcome of a renewal in entry i, if an earlier entry has stopped its lease.
 func (oc *oracle) checkNotRenewed(i int, f *keyRecord, o locktable.Outcome) {
 	if g := f.live(); g == nil || !g.wasStopped {
 		return
 	}
 	oc.world.judged("S16", "renewals of stopping leases")
-	if o.Code != locktable.Broken {
+	if !saysBroken(o.Code) {
 		oc.world.violated("S16", "entry %d responds to the renewal of a stopping lease of %s with code %d", oc.entries[i].index, f.lock, o.Code)
 	}
+}
+
+// saysBroken reports whether code is how a holder or a claimant learns that an operator has ended its lease.
+func saysBroken(code locktable.Code) bool {
+	return code == locktable.Broken || code == locktable.NotClaimant
 }
 
 // checkStoppedLease checks S16 in real time: a stopping lease lasts for as long as its client relies on

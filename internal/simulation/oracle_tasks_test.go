@@ -68,7 +68,10 @@ func (oc *oracle) taskEvent(i int, cmds []*command.Command, e locktable.Event) {
 		oc.revisionClaimed(i, x, f)
 		oc.taskClaimed(i, x, f, e)
 	case locktable.EventTaskDone, locktable.EventTaskFailed, locktable.EventTaskLost, locktable.EventTaskTakenBack:
+		oc.checkEndOfStoppedClaim(i, cmds, f, e)
 		oc.attemptEnded(i, x, f, e)
+	case locktable.EventTaskStopping:
+		oc.claimStopped(i, cmds, f, e)
 	case locktable.EventTaskQueued:
 		f.queued = append(f.queued, oc.entries[i].first)
 		x.waiters = append(x.waiters, f)

@@ -84,7 +84,7 @@ func (c *client) handOver(m *keyUse) bool {
 	return h.err == nil && h.out.Code == locktable.Released
 }
 
-// operate occasionally breaks locks and settles tasks.
+// operate occasionally breaks locks, and settles and stops tasks.
 func (c *client) operate() {
 	for time.Now().Before(c.end) {
 		c.sleep(time.Second, 6*time.Second)
@@ -92,6 +92,7 @@ func (c *client) operate() {
 			c.breakSome()
 		} else {
 			c.settleSome()
+			c.stopSome()
 		}
 	}
 }

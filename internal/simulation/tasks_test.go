@@ -175,6 +175,8 @@ func (c *client) report(m *keyUse, done bool) {
 		case good && acked:
 			c.count.add("reports retried", 1)
 		case m.task.revision > 0: // a newer revision may have replaced the record of this report
+		case !good && !acked && c.oracle.wasBroken(m):
+			c.count.add("reports of stopped attempts rejected", 1)
 		case !good && acked && done && remembered(r.responded), !good && done && r.responded.Before(validUntil):
 			c.violated("S12", "the report of task %s with token %d got code %d (acknowledged before: %v)", m.task.name, m.token,
 				r.out.Code, acked)
@@ -221,6 +223,24 @@ func (c *client) settleSome() {
 	defer cancel()
 	for range 1 + c.rand.IntN(2) {
 		c.propose(ctx, c.pick(), command.FromSettleTask(&command.SettleTask{Name: name, Token: s.info.Token, Verdict: verdict, Text: "settled"}))
+	}
+}
+
+// stopSome stops the attempt of a random task if it is running, sometimes twice. Most commands make its
+// claim stopping, and the others end it at once.
+func (c *client) stopSome() {
+	name := c.task()
+	s := c.readTask(name)
+	if s == nil || s.info.Status != locktable.TaskRunning {
+		return
+	}
+
+	ctx, cancel := within(clientTimeout)
+	defer cancel()
+	for range 1 + c.rand.IntN(2) {
+		c.propose(ctx, c.pick(), command.FromControlTask(&command.ControlTask{
+			Name: name, Action: command.TaskControl_CONTROL_STOP, Token: s.info.Token, Now: c.chance(25), Owner: "operator", Reason: "it hangs",
+		}))
 	}
 }
 

@@ -103,6 +103,8 @@ func (l *jobLog) next() (locktable.Outcome, []locktable.Event) {
 		return l.apply(command.FromRenewTask(&command.RenewTask{Name: "job", Key: l.claimant, Start: true}))
 	case isRunning && l.has(legacy.VersionStopping) && l.uses("force-releases") && l.intN(2) == 0:
 		return l.apply(l.forceRelease(info.Token))
+	case isRunning && l.has(command.VersionStopErrors) && l.uses("stops") && l.intN(2) == 0:
+		return l.apply(l.stop(info.Token))
 	case isRunning && l.intN(2) == 0:
 		return l.apply(l.end())
 	case l.uses("verdicts") && l.intN(2) == 0:
@@ -211,6 +213,13 @@ func (l *jobLog) forceRelease(token uint64) *command.Command {
 		command.FromEndSessions(&command.EndSessions{}),
 		command.FromEndSessions(&command.EndSessions{Now: true}),
 	)
+}
+
+// stop stops the running attempt, whose fencing token is given.
+func (l *jobLog) stop(token uint64) *command.Command {
+	return command.FromControlTask(&command.ControlTask{
+		Name: "job", Action: command.TaskControl_CONTROL_STOP, Token: token, Now: l.intN(3) == 0, Owner: "operator", Reason: oneOf(l, "d", "e"),
+	})
 }
 
 // verdict settles the run of a recent attempt, or one that a period names.

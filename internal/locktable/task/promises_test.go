@@ -72,6 +72,7 @@ func TestScheduledJobsKeepTheirPromises(t *testing.T) {
 	mixes["all with steps of one second"] = []feature{smallSteps, waiters, reservations, longRuns, atLeast, edits, operators, pauses, triggers}
 	mixes["clock steps and operators"] = []feature{clockSteps, operators, pauses, triggers, longRuns}
 	mixes[string(deletions)] = []feature{deletions, waiters, reservations, longRuns, operators, pauses, triggers}
+	mixes[string(stops)] = []feature{stops, waiters, reservations, longRuns, atLeast, operators, pauses, triggers}
 	mixes["loops"] = []feature{loops}
 	mixes["all with loops"] = append([]feature{loops}, all...)
 	for _, f := range all {
