@@ -27,6 +27,7 @@ var validBodies = map[string][]string{
 	"POST /v1/tasks/{name}/fail":   {`{"key":"0123456789abcdef0123456789abcdef"}`},
 	"POST /v1/tasks/{name}/renew":  {`{"key":"0123456789abcdef0123456789abcdef"}`},
 	"POST /v1/tasks/{name}/settle": {`{"verdict":"done"}`, `{"verdict":"done","token":1}`},
+	"POST /v1/tasks/{name}/stop":   {`{"token":1,"reason":"r"}`},
 	"POST /v1/locks/{name}/ask":    {`{"reason":"r"}`},
 	"POST /terraform/{name}":       {`{"ID":"@"}`},
 	"DELETE /terraform/{name}":     {`{"ID":"@"}`},

@@ -59,6 +59,7 @@ func testHeldUpgrade(t *testing.T, nodes group, steps []restart) {
 		if step.release == current {
 			n.awaitNewSnapshot(t)
 			n.requireBackupRestoresWith(t, previous)
+			state.requireVersion13IsRefused()
 		}
 	}
 	state.use(nodes[0])
@@ -68,6 +69,7 @@ func testHeldUpgrade(t *testing.T, nodes group, steps []restart) {
 		nodes.restart(t, restart{node: i, stop: syscall.SIGTERM, release: current})
 	}
 	nodes.awaitVersion(t, command.Version)
+	state.useVersion13(nodes)
 	load.awaitProgress(t)
 	load.stop()
 

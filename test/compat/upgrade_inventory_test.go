@@ -96,9 +96,6 @@ var timeDependent = strings.Fields(`since started ended last_success remembered_
 // These fields are estimates and advice, which also come and go with time.
 var transient = strings.Fields("attention expected_wait")
 
-// These fields are derived from the state, but a node that has been rolled back does not report them.
-var recentlyAdded = strings.Fields("held_up")
-
 // includes reports whether the JSON value got has all that want has. A release may add fields.
 func includes(got, want any) bool {
 	switch want := want.(type) {
@@ -106,9 +103,6 @@ func includes(got, want any) bool {
 		object, ok := got.(fields)
 		for name, value := range want {
 			_, exists := object[name]
-			if !exists && slices.Contains(recentlyAdded, name) {
-				continue
-			}
 			changes := slices.Contains(timeDependent, name) || name == "duration" && want["outcome"] == "running"
 			ok = ok && (slices.Contains(transient, name) || exists && (changes || includes(object[name], value)))
 		}

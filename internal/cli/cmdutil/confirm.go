@@ -25,14 +25,14 @@ func Confirm(ctx context.Context, in io.Reader, out io.Writer, question string) 
 
 	select {
 	case <-ctx.Done():
-		return exitcode.With(exitcode.Interrupted, errors.New("interrupted; nothing was broken"))
+		return exitcode.With(exitcode.Interrupted, errors.New("interrupted; nothing was changed"))
 	case line := <-answer:
 		switch strings.ToLower(strings.TrimSpace(line)) {
 		case "y", "yes":
 			return nil
 		}
 	}
-	return exitcode.With(exitcode.Failure, errors.New("nothing was broken"))
+	return exitcode.With(exitcode.Failure, errors.New("nothing was changed"))
 }
 
 // IsInteractive reports whether in is a terminal.

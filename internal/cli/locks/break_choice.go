@@ -26,7 +26,7 @@ func (b *BreakCmd) choose(ctx context.Context, console *cmdutil.Console, server 
 	}
 	if len(lock.Holders) == 0 {
 		warnIfList(console, b.Name)
-		return nil, exitcode.With(exitcode.NotHeld, lock.notHeldError())
+		return nil, exitcode.With(exitcode.NotHeld, b.notHeldError(ctx, server, lock))
 	}
 	if !b.JSON {
 		if err := printLock(console.Err, lock, false); err != nil {
@@ -48,6 +48,18 @@ func (b *BreakCmd) choose(ctx context.Context, console *cmdutil.Console, server 
 		return tokens, nil
 	}
 	return tokens, cmdutil.Confirm(ctx, console.In, console.Err, "\n"+b.question(tokens)+" [y/N] ")
+}
+
+// notHeldError describes a lock that has no holder. Locks and tasks have separate namespaces, so the
+// operator may have meant a task.
+func (b *BreakCmd) notHeldError(ctx context.Context, server *cmdutil.Client, lock *lockResponse) error {
+	var task struct {
+		Status string `json:"status"`
+	}
+	if server.Get(ctx, b.Name.Path("tasks"), &task) != nil || task.Status != "running" {
+		return lock.notHeldError()
+	}
+	return fmt.Errorf(`%w; a task of that name is running, which you can stop with "doubledutch task stop"`, lock.notHeldError())
 }
 
 // selectedTokens returns the distinct fencing tokens of the holders that the flags select, in

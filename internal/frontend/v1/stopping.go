@@ -7,10 +7,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// Three routes end the leases of other clients: a force-release, the deletion of a running task, and
-// the end of an access token's sessions. By default they only make those leases stopping: the holder
-// can no longer renew, but keeps its locks until it releases them or they expire. The response is
-// then 202, and says how long that can take. With now=true, the leases end at once.
+// Four routes end the leases of other clients: a force-release, the stop of an attempt, the deletion of
+// a running task, and the end of an access token's sessions. By default they only make those leases
+// stopping: the holder can no longer renew, but keeps its locks until it releases them or they expire.
+// The response is then 202, and says how long that can take. With "now", the leases end at once.
 
 // asNow reads the parameter "now".
 func asNow(into *bool) func(string) error { return asChoice(into, "true", "false") }

@@ -93,3 +93,54 @@ test("a task whose claim is stopping says so, and so does a rejected action", as
 	await page.getByRole("link", { name: "Tasks" }).click();
 	await page.getByRole("row", { name: /^report stopping/ }).waitFor();
 });
+
+/** Opens the dialog that stops an attempt, fills in the reason, and returns the dialog. */
+async function openStopDialog(page, reason) {
+	await idle(page);
+	await page.getByRole("button", { name: "Stop attempt…" }).click();
+	await page.getByLabel("Reason").fill(reason);
+	return page.getByRole("dialog");
+}
+
+test("Stop attempt stops the claimant first, ends the claim only with Now, and keeps the task", async (t) => {
+	const server = await serve(t);
+	await server.request("POST", "/v1/tasks/import", { owner: "<i>worker</i>", ttl: 600 });
+	const page = await open(t, server.url + "/#/task/import", { clock: Date.now(), bypassCSP: true });
+	const now = page.getByRole("checkbox", { name: "Now" });
+
+	const dialog = await openStopDialog(page, "it hangs");
+	assert.match(await dialog.innerText(), /<i>worker<\/i> is running attempt 1/);
+	assert.equal(await now.isChecked(), false);
+	assert.match(await confirm(page), /^The attempt is stopping\./);
+	assert.match(await mainText(page), /Status\s+stopping/);
+
+	await openStopDialog(page, "<b>dead</b>");
+	assert.match(await dialog.innerText(), /already been told to stop/);
+	await now.check();
+	assert.equal(await confirm(page), "The attempt has ended.");
+	assert.match(await mainText(page), /stopped by console user: <b>dead<\/b>/);
+	assert.equal(await page.getByRole("button", { name: "Stop attempt…" }).count(), 0);
+
+	await server.request("POST", "/v1/tasks/import", { ttl: 600 });
+	await nextRefresh(page);
+	await openStopDialog(page, "again");
+	await page.clock.resume();
+	await assertAccessible(page);
+});
+
+test("Stop attempt spares an attempt that has started since its dialog was opened", async (t) => {
+	const server = await serve(t);
+	const terms = { ttl: 600, every: 365 * 86400, retry_delay: 0 };
+	const { key } = await server.request("POST", "/v1/tasks/report", terms);
+	const page = await open(t, server.url + "/#/task/report", { clock: Date.now(), expectedErrors: /409/ });
+	const dialog = await openStopDialog(page, "it hangs");
+	assert.match(await dialog.innerText(), /pause the job first/);
+
+	await server.request("POST", "/v1/tasks/report/fail", { key });
+	assert.equal((await server.request("POST", "/v1/tasks/report", terms)).attempt, 2);
+	await page.getByLabel("Reason").press("Enter");
+	await idle(page);
+
+	assert.match(await dialog.getByRole("status").innerText(), /^Nothing was changed\./);
+	assert.equal((await server.request("GET", "/v1/tasks/report")).stopping, undefined);
+});
