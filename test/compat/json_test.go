@@ -19,7 +19,7 @@ import (
 
 // jsonCommands run in order against one server. $A to $F are lock keys, $DIR is a directory, $PEER
 // is the address of a second node that waits to be added, and $TOKEN is the last fencing token that
-// was printed. $AT_ONCE has the flags with which the tree's "break" neither asks nor waits. Some commands are meant to fail, and print the server's problem document.
+// was printed. Some commands are meant to fail, and print the server's problem document.
 const jsonCommands = `
 version
 ping
@@ -40,7 +40,7 @@ leader gpu
 ls
 handover db --key $A --to nobody
 release db $A
-break gpu --reason stuck $AT_ONCE
+break gpu --reason stuck --yes --now
 history db
 limit set llm 100 --per 1h
 acquire llm --take 10 --key $C
@@ -135,10 +135,7 @@ func startJSONRun(t *testing.T, tr tree) *jsonRun {
 	group{first, second}.start(t, tr)
 	group{first}.awaitReady(t)
 
-	variables := map[string]string{"DIR": dir, "PEER": addresses[3], "AT_ONCE": "--yes --now"}
-	if tr == previous {
-		variables["AT_ONCE"] = "--yes"
-	}
+	variables := map[string]string{"DIR": dir, "PEER": addresses[3]}
 	return &jsonRun{t: t, tree: tr, server: first, variables: variables, facts: surface{}}
 }
 
