@@ -21,7 +21,13 @@ type deliberateBreak struct {
 	step    string // the bold words with which the step starts in the changelog
 }
 
-var deliberateBreaks []deliberateBreak
+var deliberateBreaks = []deliberateBreak{
+	{
+		test:    "TestCLIKeepsCommandsFlagsAndDefaults",
+		pattern: `^serve --max-sessions defaults to 1000000$`,
+		step:    "Teams with thousands of waiters or sessions",
+	},
+}
 
 func TestEachBreakHasAnUpgradeStep(t *testing.T) {
 	changelog, err := os.ReadFile(filepath.Join(current.root, "CHANGELOG.md"))
