@@ -17,7 +17,9 @@ func init() {
 		} else {
 			exempt["readiness/close aborts"] = "the probe's daemon thread ends with its timeout"
 		}
-		register(driver{name: "python-" + variant, reusableAfterClose: true, actsAsApplication: true,
-			diesOfShutdown: variant == "threads", start: start, exempt: exempt})
+		register(driver{
+			name: "python-" + variant, reusableAfterClose: true, actsAsApplication: true,
+			diesOfShutdown: variant == "threads", start: start, exempt: exempt,
+		})
 	}
 }
