@@ -35,9 +35,9 @@ test("a force-release stops the holder first, and ends the lease only with Now",
 	const holders = page.getByRole("table", { name: "Holders" });
 
 	const dialog = await openDialog(page);
-	assert.match(await dialog.innerText(), /The holder is told to stop .* which can take \d+m\d\ds\./);
+	assert.match(await dialog.innerText(), /The holder is told to stop .* now expires in \d+m\d\ds\./);
 	assert.equal(await now.isChecked(), false);
-	assert.match(await confirm(page), /^1 lease is stopping\. .* which can take \d+m\d\ds\./);
+	assert.match(await confirm(page), /^1 lease is stopping\. .* now expires in \d+m\d\ds\./);
 	assert.match(await holders.innerText(), /writer stopping/);
 
 	await openDialog(page);
