@@ -119,7 +119,7 @@ func onServer(ctx context.Context, o *options, shared string, work func(*scaleSe
 	if err != nil {
 		return err
 	}
-	s := &scaleServer{bench: bench{host: h, warmUp: o.time / 5, time: o.time}}
+	s := &scaleServer{host: h, warmUp: o.time / 5, time: o.time}
 	defer func() { s.host.stop() }()
 	if err := s.configure(ctx); err != nil {
 		return err

@@ -81,7 +81,7 @@ func read(t *testing.T) objects {
 // add decodes the documents of a file.
 func (all objects) add(t *testing.T, file, text string) {
 	t.Helper()
-	for _, doc := range strings.Split(text, "\n---\n") {
+	for doc := range strings.SplitSeq(text, "\n---\n") {
 		name, object, err := decode([]byte(doc))
 		if err != nil {
 			t.Fatalf("%s: %v\n%s", file, err, doc)

@@ -67,7 +67,7 @@ func (r *release) image(binaries map[string]string) error {
 			return err
 		}
 		dockerManifest = append(dockerManifest, entry)
-		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: img, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}}})
+		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: img, Platform: &v1.Platform{OS: "linux", Architecture: arch}})
 	}
 	dir := filepath.Join(r.work, "image")
 	path, err := layout.Write(dir, empty.Index)
