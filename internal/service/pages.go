@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
 // A bulk read, such as a listing or a survey, reads the lock table one page at a time. Reads and log
@@ -23,12 +24,17 @@ func (s *Service) ReadPage(client Client, read func(t *locktable.Table, now lock
 		return err
 	}
 
+	isOpen := false
 	s.ReadStalePage(func(table *locktable.Table, _ uint64, _ time.Duration) {
+		isOpen = true
 		if table.Now() != lastEntryAt {
 			readAt = table.Now() // a newer entry may have set a deadline that the log has not decided yet
 		}
 		read(table, readAt)
 	})
+	if !isOpen { // the node has halted meanwhile, and an empty page would pass for the end of the listing
+		return BackendError(client.Context(), node.ErrUnavailable)
+	}
 	return s.Admit(client.Caller()) // the access token may have been revoked meanwhile
 }
 
