@@ -27,10 +27,8 @@ func TestReturnAfterALossFailsOnlyIfTheFunctionHasHeardOfIt(t *testing.T) {
 		done       glance = func(ctx context.Context, _ *client.Claim) { ctx.Done() }
 		claimErr   glance = func(_ context.Context, claim *client.Claim) { _ = claim.Err() }
 		remaining  glance = func(_ context.Context, claim *client.Claim) { claim.Remaining() }
-		progress   glance = func(ctx context.Context, claim *client.Claim) {
-			_ = claim.Progress(context.WithoutCancel(ctx), "working")
-		}
-		derive glance = func(ctx context.Context, _ *client.Claim) {
+		progress   glance = func(ctx context.Context, claim *client.Claim) { _ = claim.Progress(ctx, "working") }
+		derive     glance = func(ctx context.Context, _ *client.Claim) {
 			_, cancel := context.WithTimeout(ctx, time.Hour)
 			cancel()
 		}
@@ -93,6 +91,22 @@ func TestEarlyReturnAtShutdownLeavesAnAtMostOnceTaskUnknown(t *testing.T) {
 		wantErr(t, err, context.Canceled)
 		wantErr(t, err, errBoom)
 		wantStatus(t, c, "job", client.TaskUnknown)
+	})
+}
+
+func TestReturnAtShutdownFailsIfProgressHasShownTheCancellation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := open(t)
+		ctx, shutDown := context.WithCancel(t.Context())
+
+		_, err := c.Once(ctx, "job", func(ctx context.Context, claim *client.Claim) (string, error) {
+			shutDown()
+			wantErr(t, claim.Progress(ctx, "half"), context.Canceled)
+			return "", nil
+		})
+
+		wantErr(t, err, context.Canceled)
+		wantStatus(t, c, "job", client.TaskOpen)
 	})
 }
 
