@@ -64,6 +64,7 @@ const USES_OF_A_SIGNAL: Record<string, Work> = {
 	addEventListener: (_, signal) => signal.addEventListener("abort", nothing),
 	onabort: (_, signal) => (signal.onabort = nothing),
 	addAbortListener: (_, signal) => addAbortListener(signal, nothing),
+	"AbortSignal.any": (_, signal) => AbortSignal.any([signal]),
 	"a Request": (_, signal) => new Request("http://a", { signal }),
 	"a timer": (_, signal) => void sleep(0, undefined, { signal }).catch(nothing),
 };
@@ -103,6 +104,16 @@ describe("a function that returns after a request to stop", () => {
 		assert.deepEqual(reports, ["unknown"]);
 	});
 
+	it("succeeds at a shutdown if only a wrapper has received the signal", async () => {
+		const { dd, world, reports } = new Setup();
+		const shutdown = new AbortController();
+		const inner: Work = () => shutdown.abort();
+		const work = (...args: Parameters<Work>) => void inner(...args);
+
+		await world.run(dd.once("t", work, { signal: shutdown.signal }));
+		assert.deepEqual(reports, ["complete"]);
+	});
+
 	it("succeeds at a shutdown if it watches only the claim's signal", async () => {
 		const { dd, world, reports } = new Setup();
 		const shutdown = new AbortController();
@@ -115,12 +126,12 @@ describe("a function that returns after a request to stop", () => {
 		assert.deepEqual(reports, ["complete"]);
 	});
 
-	it("fails if it has passed its signal to AbortSignal.any, which leaves no trace", async () => {
+	it("fails if it declares the signal, because a browser shows no use by AbortSignal.any", async () => {
 		const { dd, world, reports } = new Setup();
 		const shutdown = new AbortController();
 		const work = (_: Claim, signal: AbortSignal) => {
 			shutdown.abort(new Error("deployment"));
-			assert.ok(AbortSignal.any([signal]).aborted);
+			assert.equal(typeof signal, "object"); // reads nothing
 		};
 
 		await assert.rejects(world.run(dd.once("t", work, { signal: shutdown.signal })), /deployment/);
