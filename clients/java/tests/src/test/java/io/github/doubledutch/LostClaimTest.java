@@ -106,6 +106,19 @@ class LostClaimTest {
 		assertEquals(List.of("POST /v1/tasks/t", "POST /v1/tasks/t/" + report), network.routes());
 	}
 
+	/** The listener and the interrupt come from different threads, so either can be first. */
+	@Test
+	void returnAfterAListenerHasHeardOfTheLossIsNoSuccess() {
+		for (int round = 0; round < 300; round++) {
+			assertThrows(LeaseLostException.class, () -> task.once(claim -> {
+				CompletableFuture<LeaseLostException> heard = new CompletableFuture<>();
+				claim.onLost(heard::complete);
+				claim.renewer.loseQuietly(new LeaseLostException("expired", null));
+				return heard.join().getMessage();
+			}));
+		}
+	}
+
 	@Test
 	void returnWithTheInterruptStatusSetLeavesAnAtMostOnceTaskUnknown() {
 		assertThrows(InterruptedCallException.class, () -> task.atMostOnce().once(() -> Thread.currentThread().interrupt()));
