@@ -26,7 +26,9 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ForkJoinPool;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -97,6 +99,22 @@ class FaultTest {
 
 		assertTrue(resultOf(staysInterrupted));
 		assertEquals(List.of(), server.holders("interrupted"));
+	}
+
+	/** The common pool is in this state once 256 of its tasks wait for locks. */
+	@Test
+	void releaseIsSentFromAForkJoinPoolThatCannotGrow(TestServer server) throws Exception {
+		Lease lease = connect(server).lock("full pool");
+		FutureTask<Void> release = new FutureTask<>(lease::close, null);
+
+		int threads = 1;
+		try (ForkJoinPool full = new ForkJoinPool(threads, ForkJoinPool.defaultForkJoinWorkerThreadFactory,
+				null, false, threads, threads, threads, null, 1, TimeUnit.MINUTES)) {
+			full.execute(release);
+			resultOf(release);
+		}
+
+		assertEquals(List.of(), server.holders("full pool"));
 	}
 
 	@Test

@@ -2,6 +2,7 @@ package io.github.doubledutch.wire;
 
 import java.io.IOException;
 import java.util.concurrent.ForkJoinPool;
+import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
@@ -25,12 +26,26 @@ final class BusyThreads {
 	 * replaces the thread meanwhile, so that its waiters cannot starve a holder.
 	 *
 	 * @throws InterruptedException also if an interrupt has closed the connection
+	 * @throws RejectedExecutionException if that pool is at its limit of threads
 	 */
 	<T> T run(Blocking<T> work) throws IOException, InterruptedException {
+		return run(work, false);
+	}
+
+	/**
+	 * @param isBrief whether the work runs even in a pool that cannot replace the thread. A release
+	 *     must, because the waiters that have filled the pool may be waiting for it
+	 */
+	<T> T run(Blocking<T> work, boolean isBrief) throws IOException, InterruptedException {
 		if (Thread.interrupted()) throw new InterruptedException();
 
 		Blocker<T> blocker = new Blocker<>(work);
-		ForkJoinPool.managedBlock(blocker);
+		try {
+			ForkJoinPool.managedBlock(blocker);
+		} catch (RejectedExecutionException e) {
+			if (!isBrief) throw e;
+			blocker.block();
+		}
 		if (blocker.error == null) return blocker.result;
 		if (Thread.interrupted()) throw new InterruptedException();
 		throw blocker.error;
