@@ -15,8 +15,9 @@ final class Variables {
 	 */
 	private static final Set<String> INHERITED = Set.of(
 			// Limits
-			"MAX_CLUSTER_VERSION", "MAX_CONNECTIONS", "MAX_CONNECTIONS_PER_IP", "MAX_LOCKS",
-			"MAX_SESSIONS", "MAX_TASK_MEMORY", "MAX_TTL", "MAX_WAITERS_PER_LOCK", "MIN_FREE_SPACE",
+			"MAX_CLUSTER_VERSION", "MAX_CONNECTIONS", "MAX_CONNECTIONS_PER_IP", "MAX_LEASES",
+			"MAX_LOCKS", "MAX_SESSIONS", "MAX_TASK_MEMORY", "MAX_TTL", "MAX_WAITERS",
+			"MAX_WAITERS_PER_LOCK", "MIN_FREE_SPACE",
 			// Timing
 			"CLUSTER_TIMING", "HANG_TIMEOUT", "SHUTDOWN_TIMEOUT",
 			// What the server logs, or serves on its own port
