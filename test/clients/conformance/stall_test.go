@@ -43,7 +43,7 @@ func runTrials(t *testing.T, s scenario, trial func(s scenario) (stall time.Dura
 
 func (s scenario) isSpoiled(stall time.Duration, err error) bool {
 	_, isViolation := errors.AsType[violation](err)
-	return !isViolation && s.stretch < maxStretch && stall > time.Duration(s.stretch)*maxStall
+	return (!isViolation || s.racesWithWork) && s.stretch < maxStretch && stall > time.Duration(s.stretch)*maxStall
 }
 
 // doubled returns a copy of s in which every duration is twice as long, except "within".
@@ -125,6 +125,7 @@ func TestOnlyAStallSpoilsATrial(t *testing.T) {
 		"stall":                         {first, 2 * maxStall, failed, true},
 		"no stall":                      {first, maxStall, failed, false},
 		"violation":                     {first, time.Hour, violation{failed}, false},
+		"step that has missed the work": {scenario{stretch: 1, racesWithWork: true}, 2 * maxStall, violation{failed}, true},
 		"stall that has been tolerated": {second, 2 * maxStall, failed, false},
 		"last trial":                    {second.doubled(), time.Hour, failed, false},
 	} {

@@ -68,6 +68,7 @@ func stopScenarios(d driver, first int) (all []scenario) {
 			}
 			add(call)
 			if stop.during != nil {
+				s.racesWithWork = true
 				add(request{"op": "task_state", "name": "$t", "want": request{"status": "running"}}, stop.during)
 			}
 
