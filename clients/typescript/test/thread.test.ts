@@ -177,13 +177,13 @@ describe("the renewal thread", { ...needsServer, concurrency: 4 }, () => {
 				block();
 				say(claim.signal.reason?.code);
 				block();
-			}, { ttl }).then(({ mine }) => say(mine));`);
+			}, { ttl }).catch(({ name }) => say(name));`);
 
 		await program.blocksPastTTL(() => server.end("SIGKILL"));
 		await program.says("lease_expired");
 		await program.blocksPastTTL(() => server.start().ready());
 
-		await program.says(true);
+		await program.says("LeaseLostError"); // the function has seen the loss
 		await server.assertNoExpiry();
 	});
 
