@@ -116,7 +116,7 @@ func (e *engine) build(t *testing.T, publicCA string) {
 		"--volume=" + goEnv("GOROOT") + ":/goroot:ro", "--volume=" + goEnv("GOMODCACHE") + ":/go/pkg/mod", "--volume=" + goEnv("GOCACHE") + ":/cache",
 		"--volume=/usr:/usr:ro", // Python's shared libraries
 	}
-	if prefix := output(t, python, "-c", "import sys; print(sys.base_prefix)"); !strings.HasPrefix(prefix, "/usr") {
+	if prefix := output(t, python, "-c", "import os, sys; print(os.path.realpath(sys.base_prefix))"); !strings.HasPrefix(prefix, "/usr") {
 		args = append(args, "--volume="+prefix+":"+prefix+":ro")
 	}
 	e.do(t, append(args, ".")...)
