@@ -70,7 +70,16 @@ func brokenLeaseWithLockDelay(s *inventory, name string) func() {
 	lock := "/v1/locks/" + name
 	holder := s.acquire(lock, fields{"lock_delay": 3600})
 
-	s.release(lock+"/holders?reason=stuck&now=true", "")
+	// The release in the test of a stopped upgrade does not know the parameter "now", so the holder
+	// ends the lease if it is stopping.
+	eventually(s.t, func() error {
+		status, body, err := s.via.send(request{method: http.MethodDelete, path: lock + "/holders?reason=stuck"})
+		if err == nil && status != http.StatusOK && status != http.StatusAccepted {
+			err = fmt.Errorf("%v: the force-release of %s got %d: %s", s.via, name, status, body)
+		}
+		return err
+	})
+	s.expectConflict("broken", request{method: http.MethodDelete, path: lock, lockKey: holder.Key})
 
 	s.watch(lock, lock+"/history")
 	s.shortLived = append(s.shortLived, func() { s.expectConflict("broken", post(lock+"/renew", fields{"key": holder.Key})) })
