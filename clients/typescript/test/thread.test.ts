@@ -161,9 +161,9 @@ describe("the renewal thread", { ...needsServer, concurrency: 4 }, () => {
 		await program.says("blocking");
 		await program.says("blocking");
 
-		// The thread learns of a release before its next renewal.
+		// The thread learns of a release before its next renewal. Until then, it may send a second attempt.
 		await eventually("the other lease is renewed twice", () => otherRenewals >= 2);
-		assert.deepEqual(inFlight.map((response) => response.destroyed), [false]);
+		assert.deepEqual(new Set(inFlight.map((response) => response.destroyed)), new Set([false]));
 
 		program.resume();
 		await program.says(["lease_released", true]);
