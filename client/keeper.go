@@ -40,7 +40,7 @@ type keeper struct {
 	wakeAt instant     // when timer fires
 }
 
-// suspendCheckInterval is the longest time between two steps. Timers stand still during a system
+// suspendCheckInterval is the longest time between two steps. Timers are paused during a system
 // suspend, so only a look at the clock shows that leases have become due or have expired.
 const suspendCheckInterval = time.Second
 

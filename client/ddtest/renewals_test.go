@@ -28,7 +28,7 @@ func withThreeLeases(t *testing.T, test func(*testing.T, *ddtest.Server)) {
 	})
 }
 
-// wantRenewed sends POST /v1/renew, and checks its status, followed by that of each result.
+// wantRenewed sends POST /v1/renew, and checks its status and each result's status.
 func wantRenewed(t *testing.T, s *ddtest.Server, statuses string, elements ...string) {
 	t.Helper()
 	request := strings.NewReader(`{"renewals":[` + strings.Join(elements, ",") + `]}`)

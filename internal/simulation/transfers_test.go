@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Between zones, a leader sends its entries through pipelines, also while it transfers leadership.
+// Between zones, a leader sends its entries through pipelines, even while it transfers leadership.
 // Raft gives a transfer up at the first error of its target's pipeline.
 
 func betweenZones(o *options) { o.layout = zones }

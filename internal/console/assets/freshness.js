@@ -106,7 +106,7 @@ export async function read(path, signal) {
 
 /**
  * Makes each holder's held_for agree with its since. The server measures it in cluster time, which
- * stands still during an outage.
+ * is paused during an outage.
  * @param {import("./types.js").Holder[]} holders
  * @param {number} [age] of the stale read that returned them, in seconds
  */

@@ -54,7 +54,7 @@ func (r *rotation) wantWorking(want string) {
 	}
 }
 
-// inSeconds returns the time after so many seconds, as responses spell it.
+// inSeconds returns the time after that many seconds, as responses spell it.
 func inSeconds(seconds time.Duration) string {
 	return time.Now().Add(seconds * time.Second).UTC().Format("2006-01-02T15:04:05.000Z")
 }

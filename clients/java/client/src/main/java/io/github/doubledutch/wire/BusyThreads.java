@@ -25,7 +25,7 @@ final class BusyThreads {
 	 * Runs work on a connection in the calling thread, and counts that thread. A fork-join pool
 	 * replaces the thread meanwhile, so that its waiters cannot starve a holder.
 	 *
-	 * @throws InterruptedException also if an interrupt has closed the connection
+	 * @throws InterruptedException even if the interrupt has closed the connection
 	 * @throws RejectedExecutionException if that pool is at its limit of threads
 	 */
 	<T> T run(Blocking<T> work) throws IOException, InterruptedException {
