@@ -6,23 +6,13 @@ import (
 	"time"
 )
 
-// This file logs the descriptions and problems of scheduled jobs, which have no caller to return
-// them to.
+// This file logs the problems of jobs, which have no caller to return them to.
 
 // reminderInterval is how often a lasting problem is logged again.
 const reminderInterval = time.Hour
 
-func (j *job) log() *slog.Logger { return j.client.config.log() }
-
-// logDescription logs what the server says about a job that it has just accepted.
-func (j *job) logDescription(advice dueResponse) {
-	if advice.Warning {
-		j.log().Warn("doubledutch client: job is scheduled, but may not run as intended",
-			"task", j.name, "description", advice.Description)
-	} else { // the default logger would print the level info
-		j.log().Debug("doubledutch client: job is scheduled", "task", j.name, "description", advice.Description)
-	}
-}
+// log returns the logger for lines about this job.
+func (j *job) log() *slog.Logger { return j.client.config.log().With(j.kind, j.name) }
 
 // noteOutage records why no server has responded, or with nil that one has. All jobs of a client
 // share these lines.
@@ -31,10 +21,11 @@ func (j *job) noteOutage(err error) {
 		return
 	}
 
+	log := j.client.config.log()
 	if err != nil {
-		j.log().Error("doubledutch client: no server is available for scheduled jobs; still trying", "error", err)
+		log.Error("doubledutch client: no server is available for jobs; still trying", "error", err)
 	} else {
-		j.log().Warn("doubledutch client: a server is available for scheduled jobs again")
+		log.Warn("doubledutch client: a server is available for jobs again")
 	}
 }
 
@@ -45,9 +36,9 @@ func (j *job) noteProblem(err error) {
 	}
 
 	if err != nil {
-		j.log().Error("doubledutch client: job cannot start; still trying", "task", j.name, "error", err)
+		j.log().Error("doubledutch client: job cannot start; still trying", "error", err)
 	} else {
-		j.log().Warn("doubledutch client: job can start again", "task", j.name)
+		j.log().Warn("doubledutch client: job can start again")
 	}
 }
 
