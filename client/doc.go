@@ -12,8 +12,9 @@
 // Besides [Client.Lock], there are [Client.TryLock], [Client.LockAll] for several locks at once,
 // [Client.LockAny] for a pool, [Client.Do], which unlocks automatically, [Client.Open] for
 // sessions, [Client.Once] for run-once tasks, [Client.Schedule] for recurring jobs,
-// [Client.Campaign] for leader election, [Client.Watch] for events, and [Client.Get] and
-// [Client.List] to inspect locks. [Client.Call] sends any other request of the HTTP API.
+// [Client.Lead] and [Client.Campaign] for leader election, [Client.Watch] for events, and
+// [Client.Get] and [Client.List] to inspect locks. [Client.Call] sends any other request of the HTTP
+// API.
 //
 // # Guarantees
 //

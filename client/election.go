@@ -26,6 +26,8 @@ type Leader struct {
 // observers. An election is a lock: candidates are elected in FIFO order, and the options, errors
 // and guarantees are those of [Client.Lock]. Once it is queued, a candidate outlasts any outage,
 // unless [WithRetryTimeout] was used.
+//
+// Campaign gives one term. A service that should lead again after a loss uses [Client.Lead].
 func (c *Client) Campaign(ctx context.Context, name, value string, options ...LockOption) (*Leadership, error) {
 	withDefaults := append([]LockOption{TTL(DefaultTermTTL), Candidate()}, options...)
 	lease, err := c.Lock(ctx, name, append(withDefaults, Metadata(value))...)

@@ -1,0 +1,170 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+)
+
+// Lead keeps this replica in an election until ctx is done. It campaigns like [Client.Campaign], calls
+// do in each term that it wins, resigns when do has returned, and campaigns again after a pause of a
+// few seconds. do runs in the calling goroutine.
+//
+// do must work until its context is cancelled, and return only when that work has ended, including
+// the goroutines that it has started. Its context is cancelled with ctx, and when the lease ends. To
+// finish a step at shutdown, but abort it at a loss, run the step under [Lease.Context].
+//
+// When ctx is done, Lead keeps renewing the lease until do returns, resigns, and returns nil. A
+// standby leaves the queue.
+//
+// The options are [TTL], [MaxHold], [HeadStart], [LockDelay], [Owner] and [OnPlace]. Lead can return
+// only these errors:
+//
+//   - [ErrRefused] if the server's first response rejects the campaign, if this client is already
+//     running a job of that name, or if an option does not suit an election;
+//   - [ErrClosed] if the client is closed.
+//
+// Lead outlasts everything else: an outage, a lost lease, and an error, a panic or an early return of
+// do. It logs those to the logger of [WithLogger], or else to [slog.Default].
+func (c *Client) Lead(
+	ctx context.Context,
+	name, value string,
+	do func(ctx context.Context, lease *Lease) error,
+	options ...LockOption,
+) error {
+	j := &electionJob{client: c, name: name, kind: "election", value: value, do: do, options: options}
+	return wrap("lead "+quoteNames([]string{name}), j.run(ctx, j))
+}
+
+// slowStop is how long a leader's function may take to stop before that is logged.
+const slowStop = 10 * time.Second
+
+// electionJob is one call of Lead. docs/clients/writing-a-client.md has its rules.
+type electionJob struct {
+	job
+	value   string
+	do      func(context.Context, *Lease) error
+	options []LockOption
+
+	accepted bool // a server has queued or elected this candidate
+}
+
+// merged returns the application's options.
+func (j *electionJob) merged() *lockOptions {
+	opts := &lockOptions{wait: -1}
+	for _, option := range j.options {
+		option.applyLock(opts)
+	}
+	return opts
+}
+
+func (j *electionJob) check() error {
+	opts := j.merged()
+	switch {
+	case j.do == nil:
+		return reject("the function is nil")
+	case opts.key != "":
+		return reject("Lead cannot have a Key, because each term needs a new one")
+	case opts.session != nil || opts.sessionID != "":
+		return reject("Lead cannot have InSession or InSessionOf, because it would outlive the session")
+	case opts.wait >= 0:
+		return reject("Lead cannot have Wait, because it campaigns until its context is done")
+	case opts.body.lockKind != lockKind{} || opts.perLock != nil:
+		return reject("Lead cannot have Shared, Slots, Take, Per, Tree or For, because a leader holds one lock alone")
+	case opts.metadata != "":
+		return reject("Lead cannot have Metadata; pass it as the value")
+	}
+	return opts.check([]string{j.name})
+}
+
+// loop alternates between campaigns and terms.
+func (j *electionJob) loop(ctx context.Context) error {
+	for {
+		lease, err := j.campaign(ctx)
+		switch {
+		case err == nil:
+			j.noteAccepted()
+			j.serveTerm(ctx, lease)
+		case isStopped(ctx, err):
+			return nil
+		case errors.Is(err, ErrRefused) && !j.accepted:
+			return err
+		case errors.Is(err, ErrUnavailable), errors.Is(err, ErrUnknown):
+			j.noteOutage(err)
+		default:
+			j.noteOutage(nil)
+			j.noteProblem(err)
+		}
+
+		if !sleep(ctx, jitter(pauseAfterError)) {
+			return nil
+		}
+	}
+}
+
+// campaign waits until this replica is elected, with a new lock key.
+func (j *electionJob) campaign(ctx context.Context) (*Lease, error) {
+	report := j.merged().onPlace
+	onPlace := OnPlace(func(place Place) {
+		j.noteAccepted() // a standby may get no other response for months
+		if report != nil {
+			report(place)
+		}
+	})
+
+	leadership, err := j.client.Campaign(ctx, j.name, j.value, append(slices.Clip(j.options), onPlace)...)
+	if err != nil {
+		return nil, err
+	}
+	return leadership.Lease, nil
+}
+
+// noteAccepted records that a server has queued or elected this candidate.
+func (j *electionJob) noteAccepted() {
+	j.accepted = true
+	j.noteOutage(nil)
+	j.noteProblem(nil)
+}
+
+// serveTerm calls the function, logs how it has ended, and resigns.
+func (j *electionJob) serveTerm(ctx context.Context, lease *Lease) {
+	// The result can only be a loss, which the lease logs itself.
+	_ = lease.do(ctx, func(term context.Context, lease *Lease) error {
+		if term.Err() != nil { // the grant has raced with a stop
+			return nil
+		}
+
+		defer j.warnOfSlowStop(term)()
+		err := catchPanic(func() error { return j.do(term, lease) })
+
+		// The end of the lease reaches term a moment later than the lease's own context.
+		wasToldToStop := term.Err() != nil || lease.Err() != nil
+		switch {
+		case wasToldToStop && (err == nil || repeatsStop(term, err)):
+		case err != nil:
+			j.log().Error("doubledutch client: leader failed; resigning", "error", err)
+		default:
+			j.log().Warn("doubledutch client: leader returned before its context was cancelled; resigning")
+		}
+		return nil
+	})
+}
+
+// repeatsStop reports whether a function's error says only that it was told to stop.
+func repeatsStop(term context.Context, err error) bool {
+	stops := []error{context.Canceled, term.Err(), context.Cause(term), ErrLost, ErrReleased, ErrClosed}
+	return slices.ContainsFunc(stops, func(stop error) bool { return errors.Is(err, stop) })
+}
+
+// warnOfSlowStop logs a warning when slowStop has passed since the end of term, unless cancel has
+// been called.
+func (j *electionJob) warnOfSlowStop(term context.Context) (cancel func()) {
+	running, cancel := context.WithCancel(context.Background())
+	context.AfterFunc(term, func() {
+		if sleep(running, slowStop) {
+			j.log().Warn("doubledutch client: leader was told to stop, but has not returned", "after", slowStop)
+		}
+	})
+	return cancel
+}
