@@ -16,7 +16,7 @@ import (
 
 // This file has the steps for jobs that run by themselves. README.md describes them.
 
-// workScript is the work of every job, in the directory $0. It leaves the driver's streams alone.
+// workScript is the work of every scheduled job, in the directory $0. It leaves the driver's streams alone.
 const workScript = `
 exec </dev/null >/dev/null 2>&1
 echo started >>"$0/starts"
@@ -34,15 +34,20 @@ type jobs struct {
 
 // performJobStep carries out a step that concerns a job.
 func (r *run) performJobStep(step request, want any) reply {
-	replica := r.name + "#replica-" + cmp.Or(convert[string](pop(step, "replica")), "a")
+	letter := cmp.Or(convert[string](pop(step, "replica")), "a")
+	replica := r.name + "#replica-" + letter
 	task := "/v1/tasks/" + url.PathEscape(convert[string](step["name"]))
 
 	switch step["op"] {
 	case "schedule":
-		if want != nil { // the reply to a rejected job comes by itself
-			return r.await(r.schedule(replica, replica+"-rejected", step))
-		}
-		r.pending[replica] = r.schedule(replica, replica+"-job", step)
+		step["command"] = []string{"sh", "-c", workScript, r.workDir()}
+		return r.launch(replica, step, want)
+	case "lead":
+		step["value"], step["lease"] = letter, r.name+"#"+letter
+		step["journal"], step["hold"] = filepath.Join(r.workDir(), "journal"), filepath.Join(r.workDir(), "hold")
+		return r.launch(replica, step, want)
+	case "journal":
+		return r.checkJournal(step)
 	case "stop":
 		got := r.jobs.replicas[replica](request{"op": "stop", "job": replica + "-job"})
 		if got["error"] != nil || step["background"] != nil {
@@ -55,7 +60,10 @@ func (r *run) performJobStep(step request, want any) reply {
 		return reply{"ended": len(r.pending[replica]) > 0}
 	case "crash":
 		delete(r.pending, replica)
-		r.jobs.replicas[replica](request{"op": "crash", "job": replica + "-job"})
+		step["job"] = replica + "-job"
+		if got := r.jobs.replicas[replica](step); got["error"] == "unsupported" {
+			return got
+		}
 		delete(r.jobs.replicas, replica)
 	case "work":
 		r.setWorkFlag("fail", step["fail"] == true)
@@ -71,7 +79,14 @@ func (r *run) performJobStep(step request, want any) reply {
 		answered := response{Method: http.MethodPost, Path: task + "/due", Status: http.StatusOK}
 		return r.checkCount(step, func() int { return r.proxies[0].countSent(answered) })
 	case "logged":
-		return r.linesAbout(replica, step["name"].(string))
+		var lines reply
+		if got := r.checkCount(step, func() int {
+			lines = r.linesAbout(replica, step["name"].(string))
+			return len(lines["levels"].([]any))
+		}); got["error"] != nil {
+			return got
+		}
+		return lines
 	case "operator":
 		return r.http(http.MethodPost, task+"/"+step["action"].(string), request{})
 	case "each_time_once":
@@ -80,12 +95,20 @@ func (r *run) performJobStep(step request, want any) reply {
 	return reply{}
 }
 
-// schedule starts a job in a replica, and returns where the reply arrives when the job has ended.
-func (r *run) schedule(replica, job string, step request) chan reply {
+// launch starts a job in the background, or if the step wants an error, waits for its rejection.
+func (r *run) launch(replica string, step request, want any) reply {
+	if want != nil {
+		return r.await(r.startJob(replica, replica+"-rejected", step))
+	}
+	r.pending[replica] = r.startJob(replica, replica+"-job", step)
+	return reply{}
+}
+
+// startJob starts a job in a replica, and returns where the reply arrives when the job has ended.
+func (r *run) startJob(replica, job string, step request) chan reply {
 	send := r.connectReplica(replica, pop(step, "own_process") != nil)
 	step["client"] = replica
 	step["job"] = job
-	step["command"] = []string{"sh", "-c", workScript, r.workDir()}
 
 	result := make(chan reply, 1)
 	go func() {
@@ -174,6 +197,31 @@ func (r *run) setWorkFlag(name string, isSet bool) {
 func (r *run) countStarts() int {
 	starts, _ := os.ReadFile(filepath.Join(r.workDir(), "starts")) // missing before the first start
 	return strings.Count(string(starts), "\n")
+}
+
+// checkJournal waits until the functions of lead have written as many lines as the step has, and
+// compares them.
+func (r *run) checkJournal(step request) reply {
+	if step["finish"] != nil {
+		r.setWorkFlag("hold", false)
+	}
+
+	want := convert[[]string](step["lines"])
+	var lines []string
+	got := r.awaitProxy(func() bool {
+		text, _ := os.ReadFile(filepath.Join(r.workDir(), "journal")) // missing before the first term
+		lines = strings.Split(string(text), "\n")
+		lines = lines[:len(lines)-1] // the last one is empty or incomplete
+		return len(lines) >= len(want)
+	})
+
+	if step["more"] != nil {
+		lines = lines[:min(len(lines), len(want))]
+	}
+	if !slices.Equal(lines, want) {
+		return reply{"error": "other", "message": fmt.Sprintf("the journal has %q (%v)", lines, got)}
+	}
+	return got
 }
 
 // compareStartsWithRuns fails if a task's history has a gap, or if the work has not started exactly
