@@ -12,10 +12,11 @@ import (
 )
 
 // requireGoTestsPass runs the tests of a package in root that match pattern, with the current server
-// binary. Only a deliberate break may fail one.
-func requireGoTestsPass(t *testing.T, root, pkg, pattern string) {
+// binary and further flags for "go test". Only a deliberate break may fail one.
+func requireGoTestsPass(t *testing.T, root, pkg, pattern string, flags ...string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", "test", "-json", "-count=1", "-vet=off", "-tags=clients", "-timeout=25m", "-run="+pattern, pkg)
+	cmd.Args = append(cmd.Args, flags...)
 	cmd.Dir = root
 	cmd.Env = append(os.Environ(), "BUILT_DOUBLEDUTCH="+filepath.Dir(current.binary))
 	out, err := cmd.CombinedOutput()

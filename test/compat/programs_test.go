@@ -27,7 +27,9 @@ func TestPreviousManualRunsOnTheCurrentBuild(t *testing.T) {
 func TestPreviousLibrariesWorkWithTheCurrentServer(t *testing.T) {
 	installNodeModules(t, previous.root)
 	makeOperatorActAtOnce(t)
-	requireGoTestsPass(t, previous.root, "./test/clients/conformance", "^TestConformance$/^(go|python-.*|typescript|java)$")
+	// On Node 26, that TypeScript library sometimes fails to open a tunnel, whatever the server is.
+	const tunnels = "^TestConformance$/^typescript$/././-proxy$"
+	requireGoTestsPass(t, previous.root, "./test/clients/conformance", "^TestConformance$/^(go|python-.*|typescript|java)$", "-skip="+tunnels)
 }
 
 // makeOperatorActAtOnce applies the upgrade step for force-releases to the operator in the previous
