@@ -106,6 +106,6 @@ func (m *monitor) awaitRecovery(ctx context.Context) {
 // describe adds the number of repeated measurements to a page.
 func (m *monitor) describe(p printer) {
 	if m != nil {
-		p("Measurements that were [repeated](#how-to-read-the-tables) because the machine was disturbed: %d of %d.", m.Repeated, m.Measurements)
+		p("Measurements that were repeated because the machine was disturbed: %d of %d.", m.Repeated, m.Measurements)
 	}
 }
