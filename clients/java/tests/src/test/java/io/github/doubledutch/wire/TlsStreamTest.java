@@ -202,7 +202,10 @@ class TlsStreamTest {
 		connection.startHandshake();
 		respond(connection, "x".repeat(100_000), first);
 
-		Future<Reply> second = send("127.0.0.1");
+		// Reading continues the renegotiation, and the pool would discard a connection with unread data.
+		QueueWait queueWait = QueueWait.within(TIMEOUT_SECONDS);
+		Future<Reply> second = threads.submit(() -> transport.send(server("127.0.0.1"), REQUEST, TIMEOUT_SECONDS, queueWait));
+		await("the request has taken the connection", queueWait::hasConnected);
 		readRequest(connection);
 		respond(connection, "{}", second);
 	}
