@@ -33,6 +33,7 @@ public final class QueueWait {
 	private volatile Ticket ticket;
 	/** The queue delay from before the latest ticket. */
 	private volatile double earlierDelay;
+	private double firstEnteredAt;
 	private volatile double unsentFor;
 	private volatile boolean mayBeSent;
 	private volatile boolean hasExpired;
@@ -62,7 +63,10 @@ public final class QueueWait {
 		return earlierDelay + (ticket == null ? 0 : ticket.queueDelay());
 	}
 
-	/** Returns for how long the request was queued before any copy of it could be sent. */
+	/**
+	 * Returns how long after the start of the attempt its latest copy could be sent. A response belongs to
+	 * that copy, so the validity of a lease counts from then.
+	 */
 	public double unsentFor() {
 		return unsentFor;
 	}
@@ -101,6 +105,7 @@ public final class QueueWait {
 	/** Waits until the ticket is admitted, and returns whether there is still time to send. */
 	boolean awaitAdmission(Ticket next) throws InterruptedException {
 		earlierDelay = queueDelay();
+		if (ticket == null) firstEnteredAt = next.enteredAt;
 		ticket = next;
 
 		if (next.wasQueued()) {
@@ -109,10 +114,9 @@ public final class QueueWait {
 			// A virtual thread may get a carrier much later. Without a queue, it would have sent by then.
 			postpone(clock.now() - next.admittedAt());
 			if (remaining() <= 0) return false;
-
-			if (!mayBeSent) unsentFor = clock.now() - next.enteredAt;
 		}
 
+		if (next.wasQueued() || mayBeSent) unsentFor = clock.now() - firstEnteredAt;
 		mayBeSent = true;
 		return true;
 	}
