@@ -9,8 +9,6 @@ import (
 
 // withoutKeeper lists the drivers whose clients still renew each lease through its single route.
 var withoutKeeper = []string{
-	"java",
-
 	"python-asyncio",
 	"python-threads",
 

@@ -4,7 +4,7 @@ import io.github.doubledutch.wire.Clock;
 
 /** The state that a client shares with the requests, leases and sessions that it creates. */
 record ClientContext(Settings settings, ApiClient api, ClusterIdCheck clusterIdCheck,
-		OpenLeases leases, OpenJobs jobs, Clock clock) {
+		Keeper keeper, OpenLeases leases, OpenJobs jobs, Clock clock) {
 	interface Blocking<T> {
 		T call() throws InterruptedException;
 	}

@@ -7,7 +7,9 @@ import java.lang.management.ManagementFactory;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.List;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
+import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 
@@ -15,6 +17,7 @@ import org.junit.jupiter.api.Test;
 class ConcurrencyTest extends SharedServer {
 	private static final int CYCLES = 200;
 	private static final int WAITERS = 64;
+	private static final int CLIENTS = 60;
 
 	/** Prints how many threads its cycles have started. */
 	static final class Cycles {
@@ -34,6 +37,31 @@ class ConcurrencyTest extends SharedServer {
 		String output = new String(cycles.getInputStream().readAllBytes(), StandardCharsets.UTF_8);
 		assertEquals(0, cycles.waitFor());
 		assertTrue(Integer.parseInt(output) < CYCLES / 2, CYCLES + " cycles started " + output + " threads");
+	}
+
+	/** Renews a lease in each of many clients, and prints how many timer threads there are. */
+	static final class ManyClients {
+		private ManyClients() {}
+
+		public static void main(String[] arguments) throws InterruptedException {
+			SkippingClock clock = new SkippingClock();
+			List<Lease> leases = IntStream.range(0, CLIENTS)
+					.mapToObj(i -> DoubleDutch.builder(arguments[0]).clock(clock).ttl(SkippingClock.TTL).build().lock("many/" + i))
+					.toList();
+
+			clock.skipToRenewal();
+			await("all leases are renewed", () -> leases.stream().allMatch(lease -> lease.remaining().toMinutes() > 50));
+			Set<Thread> threads = Thread.getAllStackTraces().keySet();
+			System.out.print(threads.stream().filter(thread -> thread.getName().equals("doubledutch-timer")).count());
+		}
+	}
+
+	@Test
+	void manyClientsShareOneTimerThread() throws Exception {
+		Process clients = ChildJvm.command(List.of(), ManyClients.class, server.url()).start();
+		String output = new String(clients.getInputStream().readAllBytes(), StandardCharsets.UTF_8);
+		assertEquals(0, clients.waitFor());
+		assertEquals("1", output);
 	}
 
 	@Test

@@ -6,8 +6,11 @@ import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CountDownLatch;
+import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** After a full heap, a lease is either renewed or reported as lost. */
 class FullHeapTest extends SharedServer {
@@ -24,19 +27,23 @@ class FullHeapTest extends SharedServer {
 			dd.lock("alone").onLost(e -> losses.countDown());
 			dd.session().lock("in a session").onLost(e -> losses.countDown());
 
+			keepHeapFull(clock, SkippingClock.TTL);
+			await(losses);
+		}
+
+		/** Fills the heap, skips some time, and frees the heap when the keeper has had to step. */
+		static void keepHeapFull(SkippingClock clock, Duration skipped) throws InterruptedException {
 			// The first call of a method can need memory.
 			clock.skip(Duration.ZERO);
 			Thread.sleep(0);
 
 			fillHeap();
-			clock.skip(SkippingClock.TTL);
-			for (int i = 0; i < 4; i++) { // outlasts the interval between two ticks
+			clock.skip(skipped);
+			for (int i = 0; i < 4; i++) { // outlasts the interval between two steps
 				fillHeap();
 				Thread.sleep(300);
 			}
 			rows = null;
-
-			await(losses);
 		}
 
 		private static void fillHeap() {
@@ -54,10 +61,29 @@ class FullHeapTest extends SharedServer {
 		}
 	}
 
-	@Test
+	/** Lets renewals become due while its heap is full, and waits until they have succeeded. */
+	static final class Survivor {
+		private Survivor() {}
+
+		public static void main(String[] arguments) throws Exception {
+			SkippingClock clock = new SkippingClock();
+			DoubleDutch dd = DoubleDutch.builder(arguments[0]).clock(clock).ttl(SkippingClock.TTL).build();
+			List<Kept> held = List.of(dd.lock("survivor"), dd.session());
+			Duration untilRenewal = SkippingClock.TTL.dividedBy(3);
+			BooleanSupplier areRenewed = () -> held.stream().allMatch(kept -> kept.remaining().toMinutes() > 50);
+
+			clock.skip(untilRenewal);
+			await("the first renewal has succeeded", areRenewed);
+			Application.keepHeapFull(clock, untilRenewal);
+			await("the renewals have resumed", areRenewed);
+		}
+	}
+
+	@ParameterizedTest
 	@Tag("slow")
-	void lossDuringAFullHeapIsReported() throws Exception {
-		ProcessBuilder command = ChildJvm.command(List.of("-XX:+UseG1GC", "-Xmx16m"), Application.class, server.url());
+	@ValueSource(classes = {Application.class, Survivor.class})
+	void leaseIsRenewedOrReportedAfterAFullHeap(Class<?> application) throws Exception {
+		ProcessBuilder command = ChildJvm.command(List.of("-XX:+UseG1GC", "-Xmx16m"), application, server.url());
 		// The Makefile selects the serial collector, which leaves room for small objects.
 		command.environment().remove("JAVA_TOOL_OPTIONS");
 
@@ -76,14 +102,10 @@ class FullHeapTest extends SharedServer {
 			return FakeNetwork.success(request);
 		};
 
-		// Without a permit, the attempt runs in the renewal's own thread.
-		int permits = OpenAttempts.RENEWALS.drainPermits();
 		try (Lease lease = dd.lock("x")) {
 			clock.skipToRenewal();
 			await("the renewal is retried", () -> network.requests.size() > 2);
 			lease.check();
-		} finally {
-			OpenAttempts.RENEWALS.release(permits);
 		}
 	}
 }

@@ -16,8 +16,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
-import java.util.concurrent.Semaphore;
-import java.util.function.Supplier;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -28,17 +26,14 @@ import org.junit.jupiter.params.provider.CsvSource;
 /** What happens to the work of a task, and to its claim, when that claim is lost. In virtual time. */
 @Timeout(60)
 class LostClaimTest {
-	private static final Reply RENEWED = FakeNetwork.json(200, 0, Map.of("expires_in", 30));
 	private static final Reply ENDED = FakeNetwork.problem(409, "not_claimant", 0);
-	private static final Reply UNREACHABLE = new Reply.Failed("connection refused", false, false);
 
 	private final FakeNetwork network = new FakeNetwork();
 	private final TaskRequest task = network.client("http://a").build().task("t");
-	private volatile Supplier<Reply> onRenewal = () -> ENDED;
 
 	@BeforeEach
 	void serve() {
-		network.server = (server, request) -> request.path().endsWith("/renew") ? onRenewal.get() : grant(request);
+		network.server = (server, request) -> request.path().endsWith("/renew") ? ENDED : grant(request);
 	}
 
 	/** Returns a response that passes as a lease, a claim, a report and the advice that a job is due. */
@@ -170,20 +165,15 @@ class LostClaimTest {
 
 	@Test
 	void callersOwnInterruptIsKept() {
-		assertThrows(LeaseLostException.class, () -> task.once(claim -> {
+		task.once(claim -> {
+			LossGuard guard = LossGuard.enter(claim);
 			Thread.currentThread().interrupt();
-			Semaphore heldOff = new Semaphore(0);
-			onRenewal = () -> {
-				heldOff.release(); // these renewals start after the guard's interrupt
-				return ENDED;
-			};
-			claim.renewer.lose(new LeaseLostException("not renewed in time", null));
-			// An uninterruptible wait would clear the interrupt status meanwhile, and hide it from the guard.
-			while (!heldOff.tryAcquire()) Thread.yield();
-			return null;
-		}));
+			guard.handleLoss();
 
-		assertTrue(Thread.interrupted());
+			assertTrue(guard.leave());
+			assertTrue(Thread.interrupted());
+			return null;
+		});
 	}
 
 	@Test
@@ -215,54 +205,5 @@ class LostClaimTest {
 			assertEquals(1, log.containing("attempt 1 of job \"t\" has failed").size());
 			assertEquals(0, count("complete") + count("fail"));
 		}
-	}
-
-	@Test
-	void expiredClaimIsRenewedOnlyWhileItsWorkRuns() throws Exception {
-		SteppedClock clock = new SteppedClock();
-		onRenewal = () -> RENEWED;
-
-		assertThrows(LeaseLostException.class, () -> network.client("http://a").clock(clock).build().once("t", claim -> {
-			clock.jump(60);
-			assertThrows(InterruptedException.class, new CountDownLatch(1)::await);
-
-			clock.advance(25, 1);
-			assertEquals(3, count("renew"), "renewals at 0, 10 and 20 s");
-			assertThrows(LeaseLostException.class, claim::check);
-			return null;
-		}));
-
-		await("the renewals have ended", clock::hasNoSleeper);
-		assertEquals(3, count("renew"));
-	}
-
-	/** Returns the renewer of a lease that has expired at 30 s, and that nothing else renews. */
-	private Renewer expired(Duration maxHold) throws InterruptedException {
-		Lease lease = network.client("http://a").build().request("x").withoutRenewal().maxHold(maxHold).lock();
-		network.sleep(30);
-		return lease.renewer;
-	}
-
-	@Test
-	void renewalsOutlastAnOutageAndEndWithTheClaim() throws Exception {
-		Renewer renewer = expired(Duration.ofDays(1));
-		onRenewal = () -> {
-			if (network.now() < 300) return UNREACHABLE;
-			return network.now() < 400 ? RENEWED : ENDED;
-		};
-
-		renewer.holdOffRetry();
-
-		assertTrue(network.now() >= 400 && network.now() <= 410, "ended at " + network.now() + " s");
-	}
-
-	@Test
-	void renewalsEndAtTheMaximumHoldingTime() throws Exception {
-		Renewer renewer = expired(Duration.ofSeconds(55));
-		onRenewal = () -> RENEWED;
-
-		renewer.holdOffRetry();
-
-		assertEquals(3, count("renew"), "renewals at 30, 40 and 50 s");
 	}
 }

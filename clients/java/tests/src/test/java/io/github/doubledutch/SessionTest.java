@@ -64,6 +64,21 @@ class SessionTest extends SharedServer {
 		}
 	}
 
+	/** Both leases have the same fencing token. */
+	@Test
+	void reentrantLeaseHidesNoForceRelease() {
+		try (Session session = dd.session(SkippingClock.TTL)) {
+			Lease both = session.lock("shared/a", "shared/b");
+			Lease inner = session.lock("shared/a");
+			assertEquals(both.token(), inner.token());
+			server.breakHold("shared/b", "it hangs");
+
+			session.afterRenewal();
+
+			assertFalse(both.isHeld());
+		}
+	}
+
 	@Test
 	void expiredSessionLosesAllItsLocks() {
 		Session session = dd.session(SkippingClock.TTL);

@@ -29,10 +29,12 @@ final class Exchange {
 	/**
 	 * Blocks until the response has arrived, or the attempt times out.
 	 *
+	 * @param idle the connection to use, or null to open one
 	 * @param retried whether an earlier copy of the request may have taken effect
 	 */
-	Reply.Received run(Dialer dialer, Endpoint server, boolean retried) throws IOException, InterruptedException {
-		Connection connection = pool.take();
+	Reply.Received run(Connection idle, Dialer dialer, Endpoint server, boolean retried)
+			throws IOException, InterruptedException {
+		Connection connection = idle;
 		reusedConnection = connection != null;
 		try {
 			if (connection == null) {

@@ -8,7 +8,9 @@ package io.github.doubledutch.wire;
 public enum Lane {
 	/** Never queues. This is for plain HTTP, and for checks of one server with a short timeout. */
 	IMMEDIATE,
-	/** A renewal, whose delay could cost a lease. */
+	/** Never queues either, and uses the keeper's own connections. */
+	KEEPER,
+	/** A renewal by a single route, such as that of a late grant, whose delay could cost a lease. */
 	RENEWAL,
 	/** A release, a handover or a task's final report, for which other clients may be waiting. */
 	RELEASE,

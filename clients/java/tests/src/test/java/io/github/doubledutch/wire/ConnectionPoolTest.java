@@ -73,7 +73,7 @@ class ConnectionPoolTest {
 		assertSame(inUse, pool.take());
 		pool.put(inUse);
 
-		clock.sleep(ConnectionPool.MAX_IDLE - 11);
+		clock.sleep(HttpTransport.MAX_IDLE - 11);
 		assertEquals(List.of(), closed);
 		clock.sleep(1);
 		assertEquals(List.of("surplus"), closed);

@@ -1,0 +1,252 @@
+package io.github.doubledutch;
+
+import io.github.doubledutch.wire.Clock;
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicReference;
+
+/**
+ * Renews all leases, sessions and task claims of one client, by the rules in
+ * docs/clients/writing-a-client.md. This class calls all three leases. Safe for concurrent use. Times
+ * are in seconds. One renewal takes this path:
+ *
+ * <ol>
+ * <li>{@link #step} runs on the timer, and finds the leases that are due ({@link KeeperSchedule}).
+ * <li>A {@link KeeperRequest} sends them in one {@code POST /v1/renew}, to the node that has renewed
+ *     last ({@link KeeperNode}).
+ * <li>{@link Renewer#apply} turns each result into a change of the lease's {@link Validity}.
+ * </ol>
+ *
+ * <p>Leases share requests, but never a time limit. A request is one attempt, and is never retried. A
+ * lease is simply due again if no response has renewed it in time.
+ *
+ * <p>For example, two leases have TTLs of 30 s and 3 s, and responses take 2.5 s. Both are due, and
+ * share a request. The short lease is sent again after 0.5 s, and is lost after 2 s. The request stays
+ * open, and its response renews the long lease.
+ *
+ * <p>The keeper has no thread, apart from one for each open request. Only those threads and the timer
+ * take its monitor, which could otherwise be handed to a virtual thread that has no carrier. While they
+ * hold it, they wait for nothing and call no code of the application, such as a logger.
+ *
+ * <p>Any allocation can fail while the heap is full. The {@link Timer} then repeats the step, and a
+ * request that was cut off is like one without a response.
+ */
+final class Keeper {
+	/** The longest time between two steps. Timers stop while the machine is suspended; leases do not. */
+	static final double CHECK_INTERVAL = 1;
+	/** The shortest delay of a timer, which rounding could otherwise make fire in a loop. */
+	static final double MIN_DELAY = 0.001;
+	/**
+	 * Beyond this many open requests, a new one ends when it is overdue. An outage would otherwise use
+	 * up the application's threads and file descriptors.
+	 */
+	static final int MAX_OPEN_REQUESTS = 32;
+	/** The wait after a failed request. It doubles with each failure in a row. */
+	private static final double FIRST_RETRY_WAIT = 0.025;
+	private static final double NEVER = Double.POSITIVE_INFINITY;
+
+	private final ApiClient api;
+	private final Clock clock;
+	private final Map<Renewer, KeeperSchedule> schedules = new ConcurrentHashMap<>();
+	/** The next step, or else the last one. It is null before the first lease. */
+	private final AtomicReference<Alarm> alarm = new AtomicReference<>();
+	/** The share of their pause after which the leases are due this time. */
+	private volatile double jitter = KeeperSchedule.drawJitter();
+
+	// Guarded by this, as are the schedules themselves.
+	private final Set<KeeperRequest> open = new HashSet<>();
+	private final KeeperNode node;
+	/** How often requests have failed in a row. */
+	private int failures;
+	private boolean hasWarned;
+
+	Keeper(ApiClient api, Clock clock) {
+		this.api = api;
+		this.clock = clock;
+		node = new KeeperNode(api);
+	}
+
+	/**
+	 * Adds or removes a lease, according to whether it needs the keeper now, and looks at it again when
+	 * its pause ends. Its open requests continue, because cancelling one would close a connection that
+	 * the other leases need.
+	 */
+	void update(Renewer lease) {
+		double now = clock.now();
+		KeeperSchedule schedule = schedules.compute(lease, (_, existing) -> {
+			if (!lease.needsKeeper(now)) return null;
+			return existing == null ? new KeeperSchedule(lease) : existing;
+		});
+
+		if (schedule != null) wake(lease.timeLeft(now) > 0 ? schedule.pauseEnd(jitter) : NEVER, now);
+	}
+
+	/**
+	 * Watches the deadlines, gives up on the nodes whose responses are overdue, and sends the leases that
+	 * are due.
+	 */
+	void step() {
+		double now = clock.now();
+		for (Renewer lease : schedules.keySet()) {
+			lease.watch(now);
+			if (!lease.needsKeeper(now)) update(lease);
+		}
+
+		// First, so that no new request takes a dead connection.
+		leaveSilentNodes(now).forEach(KeeperRequest::distrustAfterSilence);
+		newRequests(now).forEach(KeeperRequest::start);
+		if (!schedules.isEmpty()) wake(nextStep(now), now);
+	}
+
+	/**
+	 * Judges the requests that have become overdue, and leaves them open. Returns those whose node the
+	 * keeper leaves.
+	 */
+	private synchronized List<KeeperRequest> leaveSilentNodes(double now) {
+		List<KeeperRequest> silent = new ArrayList<>();
+		for (KeeperRequest request : open) {
+			if (request.isJudged || request.overdueAt > now) continue;
+
+			request.recordSilence();
+			if (leavesNodeOf(request)) silent.add(request);
+		}
+
+		open.removeIf(request -> request.endsAt < now); // its thread may have run out of memory
+		return silent;
+	}
+
+	/** Divides the leases that are due among requests, the most urgent ones first. */
+	private synchronized List<KeeperRequest> newRequests(double now) {
+		List<KeeperSchedule> due = due(now);
+		due.sort(Comparator.comparingDouble(schedule -> schedule.timeLeft));
+
+		List<KeeperRequest> requests = new ArrayList<>();
+		for (List<KeeperSchedule> part : KeeperRequest.split(due)) {
+			boolean mayStayOpen = open.size() < MAX_OPEN_REQUESTS;
+			KeeperRequest request = new KeeperRequest(this, api, part, node.choose(now), now, mayStayOpen, failures);
+			requests.add(request);
+			open.add(request);
+		}
+		return requests;
+	}
+
+	/** Returns the leases to send now. If any is due, that includes those that soon will be. */
+	private List<KeeperSchedule> due(double now) {
+		boolean isAnyDue = false;
+		for (KeeperSchedule schedule : schedules.values()) {
+			schedule.timeLeft = schedule.lease.timeLeft(now);
+			isAnyDue |= schedule.timeLeft > 0 && schedule.dueAt(jitter) <= now;
+		}
+
+		List<KeeperSchedule> due = new ArrayList<>();
+		if (!isAnyDue) return due;
+
+		for (KeeperSchedule schedule : schedules.values()) {
+			if (schedule.timeLeft > 0 && schedule.joinsAt(jitter) <= now) due.add(schedule);
+		}
+		jitter = KeeperSchedule.drawJitter();
+		return due;
+	}
+
+	/** Returns when the next lease is due, or the next request is overdue. */
+	private synchronized double nextStep(double now) {
+		double next = NEVER;
+		for (KeeperSchedule schedule : schedules.values()) {
+			if (schedule.lease.timeLeft(now) > 0) next = Math.min(next, schedule.dueAt(jitter));
+		}
+		for (KeeperRequest request : open) {
+			if (!request.isJudged) next = Math.min(next, request.overdueAt);
+		}
+		return next;
+	}
+
+	/** Ends a request that has got its results, of which {@code rejected} have renewed nothing. */
+	synchronized void finish(KeeperRequest request, List<KeeperSchedule> rejected) {
+		open.remove(request);
+		failures = 0;
+		if (rejected.size() < request.schedules.size()) node.recordRenewal(request, clock.now());
+		retrySoon(request, rejected, NEVER);
+	}
+
+	/** Ends a request that has got no results. */
+	synchronized void fail(KeeperRequest request) {
+		open.remove(request);
+		if (failures == request.earlierFailures) failures++; // requests that were sent together count once
+		retrySoon(request, request.schedules, Math.scalb(FIRST_RETRY_WAIT, request.earlierFailures));
+	}
+
+	private void retrySoon(KeeperRequest request, List<KeeperSchedule> unrenewed, double wait) {
+		double now = clock.now();
+		double next = NEVER;
+		for (KeeperSchedule schedule : unrenewed) {
+			schedule.retrySoon(request.sent, now, wait);
+			next = Math.min(next, schedule.dueAt(jitter));
+		}
+		if (next < NEVER) wake(next, now);
+	}
+
+	/**
+	 * Returns whether a request that has failed or is overdue makes the keeper leave its node. Each
+	 * request has only one say.
+	 */
+	synchronized boolean leavesNodeOf(KeeperRequest request) {
+		boolean wasJudged = request.isJudged;
+		request.isJudged = true;
+		return !wasJudged && node.leave(request);
+	}
+
+	synchronized int openRequests() {
+		return open.size();
+	}
+
+	/** Returns true only once, for the warning that the route is rejected. */
+	synchronized boolean takeWarning() {
+		boolean isFirst = !hasWarned;
+		hasWarned = true;
+		return isFirst;
+	}
+
+	/** Makes {@link #step} run no later than at the given time. It takes no lock. */
+	private void wake(double latest, double now) {
+		double at = Math.min(latest, now + CHECK_INTERVAL);
+		for (;;) {
+			Alarm current = alarm.get();
+			if (current != null && !current.hasRung && current.at <= at) return;
+
+			// It is scheduled before anybody can rely on it, because that can run out of memory.
+			Alarm next = new Alarm(at);
+			next.task = Background.after(Math.max(at - now, MIN_DELAY), next);
+			if (alarm.compareAndSet(current, next)) {
+				if (current != null && !current.hasRung) current.task.cancel();
+				return;
+			}
+			next.task.cancel();
+		}
+	}
+
+	/** One step on the timer. */
+	private final class Alarm implements Runnable {
+		final double at;
+		Timer.Task task;
+		volatile boolean hasRung;
+
+		Alarm(double at) {
+			this.at = at;
+		}
+
+		@Override
+		public void run() {
+			hasRung = true;
+			try {
+				step();
+			} catch (RuntimeException | LinkageError e) {
+				wake(NEVER, clock.now()); // the timer repeats a task only if it has run out of memory
+			}
+		}
+	}
+}

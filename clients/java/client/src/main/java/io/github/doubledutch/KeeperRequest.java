@@ -1,0 +1,207 @@
+package io.github.doubledutch;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import io.github.doubledutch.values.Endpoint;
+import io.github.doubledutch.wire.Json;
+import io.github.doubledutch.wire.JsonObject;
+import io.github.doubledutch.wire.Lane;
+import io.github.doubledutch.wire.NetworkErrors;
+import io.github.doubledutch.wire.QueueWait;
+import io.github.doubledutch.wire.Reply;
+import io.github.doubledutch.wire.Request;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Queue;
+import java.util.concurrent.ConcurrentLinkedQueue;
+
+/**
+ * One {@code POST /v1/renew} of the {@link Keeper}, which a thread of its own sends. It is no call: a
+ * retry would repeat leases that have since been released, renewed or lost. Times are in seconds.
+ */
+final class KeeperRequest {
+	static final String PATH = "/v1/renew";
+	/** Half of the body that a server accepts. That is also fewer than its 1,000 elements. */
+	static final int MAX_BYTES = 32 << 10;
+	private static final int EMPTY_BYTES = "{\"renewals\":[]}".length();
+	/**
+	 * A request stays open for as long as it can help a lease, but for at least one try timeout, and for
+	 * at most this many. Ending it closes its connection, which an overloaded server may not replace.
+	 */
+	private static final int MAX_TRY_TIMEOUTS = 5;
+	/** How many sessions of one response are checked at a time. */
+	static final int MAX_CHECKS = 8;
+
+	/** In the order of the body. */
+	final List<KeeperSchedule> schedules;
+	final Endpoint server;
+	final double sent;
+	/** The end of its shortest patience. */
+	final double overdueAt;
+	final double endsAt;
+	/** How many requests had failed in a row when this one was sent. */
+	final int earlierFailures;
+	/** Whether the keeper has decided whether to leave its node. The keeper's monitor guards it. */
+	boolean isJudged;
+
+	private final Keeper keeper;
+	private final ApiClient api;
+	private final double timeout;
+	private final QueueWait queueWait;
+
+	/**
+	 * Records the leases as sent. The caller holds the keeper's monitor.
+	 *
+	 * @param schedules sorted by their time left
+	 * @param mayStayOpen whether the request may outlast its shortest patience
+	 */
+	KeeperRequest(Keeper keeper, ApiClient api, List<KeeperSchedule> schedules, Endpoint server, double now,
+			boolean mayStayOpen, int earlierFailures) {
+		this.keeper = keeper;
+		this.api = api;
+		this.schedules = schedules;
+		this.server = server;
+		this.earlierFailures = earlierFailures;
+
+		double tryTimeout = api.settings.tryTimeout();
+		double shortestPatience = tryTimeout;
+		for (KeeperSchedule schedule : schedules) {
+			shortestPatience = Math.min(shortestPatience, schedule.recordSent(now, tryTimeout));
+		}
+
+		double usefulFor = Math.clamp(schedules.getLast().timeLeft, tryTimeout, MAX_TRY_TIMEOUTS * tryTimeout);
+		timeout = mayStayOpen ? usefulFor : shortestPatience;
+		queueWait = QueueWait.within(timeout);
+		sent = now;
+		overdueAt = now + shortestPatience;
+		endsAt = now + timeout;
+	}
+
+	/** Divides leases into parts that each fit into one request, and keeps their order. */
+	static List<List<KeeperSchedule>> split(List<KeeperSchedule> due) {
+		List<List<KeeperSchedule>> parts = new ArrayList<>();
+		int room = 0;
+		for (KeeperSchedule schedule : due) {
+			if (schedule.bytes == 0) schedule.bytes = Json.write(schedule.lease.subject).getBytes(UTF_8).length;
+
+			int withComma = schedule.bytes + 1;
+			if (withComma > room) {
+				parts.add(new ArrayList<>());
+				room = MAX_BYTES - EMPTY_BYTES;
+			}
+			parts.getLast().add(schedule);
+			room -= withComma;
+		}
+		return parts;
+	}
+
+	/** Sends the request in the background. */
+	void start() {
+		if (!Background.tryRun(this::run)) keeper.fail(this);
+	}
+
+	private void run() {
+		try {
+			sendOrFail();
+		} catch (VirtualMachineError e) {
+			// The heap is still full. The leases are due again after their patience.
+		}
+	}
+
+	private void sendOrFail() {
+		try {
+			send();
+		} catch (InterruptedException | RuntimeException e) {
+			keeper.fail(this);
+			recordError(e.toString());
+		} catch (VirtualMachineError e) {
+			keeper.fail(this); // and record nothing, because even a message needs memory
+		}
+	}
+
+	private void send() throws InterruptedException {
+		List<?> subjects = schedules.stream().map(schedule -> schedule.lease.subject).toList();
+		Request request = Request.post(PATH, Map.of("renewals", subjects),
+				body -> body.list("results").size() == subjects.size()).inLane(Lane.KEEPER);
+
+		Reply reply = api.attempt(server, request, timeout, 0, queueWait);
+		Problem problem = api.problemOf(server, reply);
+		Outcome outcome = Outcome.of(request, reply, problem);
+		if (outcome == Outcome.SUCCESS) applyResults(((Reply.Received) reply).body().objects("results"));
+		else fail(Failure.of(server, reply, problem, outcome));
+	}
+
+	/** Passes each result to its lease. A result counts however late it is. */
+	private void applyResults(List<JsonObject> results) {
+		List<KeeperSchedule> rejected = new ArrayList<>();
+		Queue<Renewer> toCheck = new ConcurrentLinkedQueue<>();
+		for (int i = 0; i < results.size(); i++) {
+			Renewer lease = schedules.get(i).lease;
+			if (!lease.apply(sent, results.get(i))) rejected.add(schedules.get(i));
+			else if (lease.requestCheck()) toCheck.add(lease);
+		}
+
+		keeper.finish(this, rejected);
+		for (int threads = Math.min(toCheck.size(), MAX_CHECKS); threads > 0; threads--) {
+			Background.tryRun(() -> {
+				for (Renewer session = toCheck.poll(); session != null; session = toCheck.poll()) session.check();
+			});
+		}
+	}
+
+	/**
+	 * Handles a request without results. That says nothing about any lease, whatever the error's code is:
+	 * a server of an older release responds with "not_found", for example.
+	 */
+	private void fail(Failure failure) {
+		Problem problem = failure.problem();
+		if (keeper.leavesNodeOf(this)) {
+			// The connections of a temporary error work, and are the first to serve a renewal when an overload
+			// or an election is over. After any other response, a new connection lets a load balancer choose
+			// another node, such as one that has already been upgraded.
+			boolean isTemporaryError = problem != null && failure.outcome() == Outcome.TEMPORARY;
+			api.leave(server, failure.reachable() && !isTemporaryError);
+		}
+		if (problem != null) api.leaveIfUnready(server, problem);
+
+		if (failure.reason().equals(silence())) recordSilence();
+		else recordError(failure.reason());
+		keeper.fail(this);
+		log(failure);
+	}
+
+	private void log(Failure failure) {
+		boolean isRouteRejected = failure.problem() != null
+				&& (failure.outcome() == Outcome.FINAL || failure.outcome() == Outcome.FOREIGN);
+		if (isRouteRejected && keeper.takeWarning()) {
+			ApiClient.LOG.log(System.Logger.Level.WARNING, "cannot renew leases at " + server
+					+ "; every server and proxy must accept POST " + PATH + ": " + failure.reason());
+		} else {
+			ApiClient.LOG.log(System.Logger.Level.DEBUG, "renewal failed: " + failure.reason());
+		}
+	}
+
+	/**
+	 * Closes the idle connections to a node that has not responded in time. A load balancer that has
+	 * dropped one connection has usually dropped them all, but a slow handshake says nothing about them.
+	 */
+	void distrustAfterSilence() {
+		api.leave(server, queueWait.hasConnected());
+	}
+
+	/** Gives the leases a cause for the message of their expiry. */
+	private void recordError(String reason) {
+		for (KeeperSchedule schedule : schedules) schedule.lease.recordError(sent, reason, true);
+	}
+
+	/** Like {@link #recordError}, but keeps an earlier error, because the last requests have little time. */
+	void recordSilence() {
+		String reason = silence();
+		for (KeeperSchedule schedule : schedules) schedule.lease.recordError(sent, reason, false);
+	}
+
+	private String silence() {
+		return NetworkErrors.timedOut(server, true).reason();
+	}
+}
