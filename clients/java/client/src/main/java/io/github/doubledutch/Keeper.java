@@ -68,7 +68,7 @@ final class Keeper {
 	Keeper(ApiClient api, Clock clock) {
 		this.api = api;
 		this.clock = clock;
-		node = new KeeperNode(api);
+		node = new KeeperNode(api.endpoints);
 	}
 
 	/**

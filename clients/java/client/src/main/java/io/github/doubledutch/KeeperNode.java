@@ -20,7 +20,7 @@ import java.util.Map;
 final class KeeperNode {
 	private static final double LONG_AGO = Double.NEGATIVE_INFINITY;
 
-	private final ApiClient api;
+	private final Endpoints endpoints;
 	/** When each node's last renewal arrived. */
 	private final Map<Endpoint, Double> renewedAt = new HashMap<>();
 	private Endpoint current;
@@ -29,13 +29,13 @@ final class KeeperNode {
 	/** When the newest request that has renewed something was sent. */
 	private double newestRenewal = LONG_AGO;
 
-	KeeperNode(ApiClient api) {
-		this.api = api;
+	KeeperNode(Endpoints endpoints) {
+		this.endpoints = endpoints;
 	}
 
 	/** Returns the node for a request that is sent now. */
 	Endpoint choose(double now) {
-		if (now >= idleAt) current = api.preferredServer();
+		if (now >= idleAt) current = endpoints.preferredServer();
 		idleAt = now + HttpTransport.MAX_IDLE;
 		return current;
 	}
@@ -59,7 +59,7 @@ final class KeeperNode {
 	boolean leave(KeeperRequest failed) {
 		if (renewedAt.getOrDefault(failed.server, LONG_AGO) >= failed.sent) return false;
 
-		if (current.equals(failed.server)) current = api.serverAfter(current);
+		if (current.equals(failed.server)) current = endpoints.serverAfter(current);
 		return true;
 	}
 }

@@ -125,8 +125,8 @@ final class KeeperRequest {
 		Request request = Request.post(PATH, Map.of("renewals", subjects),
 				body -> body.list("results").size() == subjects.size()).inLane(Lane.KEEPER);
 
-		Reply reply = api.attempt(server, request, timeout, 0, queueWait);
-		Problem problem = api.problemOf(server, reply);
+		Reply reply = api.attempts.attempt(server, request, timeout, 0, queueWait);
+		Problem problem = api.attempts.problemOf(server, reply);
 		Outcome outcome = Outcome.of(request, reply, problem);
 		if (outcome == Outcome.SUCCESS) applyResults(((Reply.Received) reply).body().objects("results"));
 		else fail(Failure.of(server, reply, problem, outcome));
@@ -161,9 +161,9 @@ final class KeeperRequest {
 			// or an election is over. After any other response, a new connection lets a load balancer choose
 			// another node, such as one that has already been upgraded.
 			boolean isTemporaryError = problem != null && failure.outcome() == Outcome.TEMPORARY;
-			api.leave(server, failure.reachable() && !isTemporaryError);
+			api.endpoints.leave(server, failure.reachable() && !isTemporaryError);
 		}
-		if (problem != null) api.leaveIfUnready(server, problem);
+		if (problem != null) api.endpoints.leaveIfUnready(server, problem);
 
 		if (failure.reason().equals(silence())) recordSilence();
 		else recordError(failure.reason());
@@ -187,7 +187,7 @@ final class KeeperRequest {
 	 * dropped one connection has usually dropped them all, but a slow handshake says nothing about them.
 	 */
 	void distrustAfterSilence() {
-		api.leave(server, queueWait.hasConnected());
+		api.endpoints.leave(server, queueWait.hasConnected());
 	}
 
 	/** Gives the leases a cause for the message of their expiry. */

@@ -70,7 +70,7 @@ final class ReadinessProbe {
 		try {
 			// The header keeps the probe from using up a fault in an application's test; see ddtest.
 			Request marked = REQUEST.with("Readiness-Probe", "1");
-			Request request = ApiClient.withApiKey(marked, settings.apiKey().get());
+			Request request = Attempts.withApiKey(marked, settings.apiKey().get());
 			Reply reply = separate.send(server, request, settings.tryTimeout());
 			if (saysReady(reply)) transport.closeIdleConnections(server);
 		} catch (InterruptedException e) {
