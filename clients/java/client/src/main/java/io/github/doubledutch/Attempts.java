@@ -1,13 +1,13 @@
 package io.github.doubledutch;
 
 import io.github.doubledutch.OpenAttempts.Attempt;
+import io.github.doubledutch.transport.Clock;
+import io.github.doubledutch.transport.NetworkErrors;
+import io.github.doubledutch.transport.QueueWait;
+import io.github.doubledutch.transport.Reply;
+import io.github.doubledutch.transport.Request;
+import io.github.doubledutch.transport.Transport;
 import io.github.doubledutch.values.Endpoint;
-import io.github.doubledutch.wire.Clock;
-import io.github.doubledutch.wire.NetworkErrors;
-import io.github.doubledutch.wire.QueueWait;
-import io.github.doubledutch.wire.Reply;
-import io.github.doubledutch.wire.Request;
-import io.github.doubledutch.wire.Transport;
 
 /** Makes single attempts with the client's credential, and reads their errors. Safe for concurrent use. */
 final class Attempts {

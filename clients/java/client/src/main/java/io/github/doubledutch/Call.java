@@ -1,11 +1,11 @@
 package io.github.doubledutch;
 
 import io.github.doubledutch.OpenAttempts.Attempt;
+import io.github.doubledutch.transport.Clock;
+import io.github.doubledutch.transport.QueueWait;
+import io.github.doubledutch.transport.Reply;
+import io.github.doubledutch.transport.Request;
 import io.github.doubledutch.values.Endpoint;
-import io.github.doubledutch.wire.Clock;
-import io.github.doubledutch.wire.QueueWait;
-import io.github.doubledutch.wire.Reply;
-import io.github.doubledutch.wire.Request;
 import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.OptionalDouble;

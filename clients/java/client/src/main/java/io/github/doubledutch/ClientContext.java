@@ -1,6 +1,6 @@
 package io.github.doubledutch;
 
-import io.github.doubledutch.wire.Clock;
+import io.github.doubledutch.transport.Clock;
 
 /** The state that a client shares with the requests, leases and sessions that it creates. */
 record ClientContext(Settings settings, ApiClient api, ClusterIdCheck clusterIdCheck,

@@ -1,9 +1,9 @@
 package io.github.doubledutch;
 
+import io.github.doubledutch.transport.Clock;
+import io.github.doubledutch.transport.Reply;
+import io.github.doubledutch.transport.Transport;
 import io.github.doubledutch.values.Endpoint;
-import io.github.doubledutch.wire.Clock;
-import io.github.doubledutch.wire.Reply;
-import io.github.doubledutch.wire.Transport;
 import java.util.OptionalInt;
 
 /** What a client knows about its servers, above all which one to try first. Safe for concurrent use. */

@@ -1,11 +1,11 @@
 package io.github.doubledutch;
 
+import io.github.doubledutch.transport.Clock;
 import io.github.doubledutch.values.Addresses;
 import io.github.doubledutch.values.Certificates;
 import io.github.doubledutch.values.Endpoint;
 import io.github.doubledutch.values.Names;
 import io.github.doubledutch.values.Texts;
-import io.github.doubledutch.wire.Clock;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.UnknownHostException;

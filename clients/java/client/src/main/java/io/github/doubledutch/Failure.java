@@ -1,8 +1,8 @@
 package io.github.doubledutch;
 
+import io.github.doubledutch.transport.NetworkErrors;
+import io.github.doubledutch.transport.Reply;
 import io.github.doubledutch.values.Endpoint;
-import io.github.doubledutch.wire.NetworkErrors;
-import io.github.doubledutch.wire.Reply;
 import java.util.Set;
 
 /**

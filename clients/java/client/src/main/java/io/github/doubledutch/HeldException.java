@@ -1,7 +1,7 @@
 package io.github.doubledutch;
 
+import io.github.doubledutch.transport.JsonObject;
 import io.github.doubledutch.values.Names;
-import io.github.doubledutch.wire.JsonObject;
 import java.util.List;
 import java.util.Optional;
 import java.util.stream.Collectors;

@@ -1,6 +1,6 @@
 package io.github.doubledutch;
 
-import io.github.doubledutch.wire.Clock;
+import io.github.doubledutch.transport.Clock;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.HashSet;

@@ -1,7 +1,7 @@
 package io.github.doubledutch;
 
+import io.github.doubledutch.transport.HttpTransport;
 import io.github.doubledutch.values.Endpoint;
-import io.github.doubledutch.wire.HttpTransport;
 import java.util.HashMap;
 import java.util.Map;
 

@@ -2,14 +2,14 @@ package io.github.doubledutch;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.github.doubledutch.transport.Json;
+import io.github.doubledutch.transport.JsonObject;
+import io.github.doubledutch.transport.Lane;
+import io.github.doubledutch.transport.NetworkErrors;
+import io.github.doubledutch.transport.QueueWait;
+import io.github.doubledutch.transport.Reply;
+import io.github.doubledutch.transport.Request;
 import io.github.doubledutch.values.Endpoint;
-import io.github.doubledutch.wire.Json;
-import io.github.doubledutch.wire.JsonObject;
-import io.github.doubledutch.wire.Lane;
-import io.github.doubledutch.wire.NetworkErrors;
-import io.github.doubledutch.wire.QueueWait;
-import io.github.doubledutch.wire.Reply;
-import io.github.doubledutch.wire.Request;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;

@@ -1,7 +1,7 @@
 package io.github.doubledutch;
 
-import io.github.doubledutch.wire.Reply;
-import io.github.doubledutch.wire.Request;
+import io.github.doubledutch.transport.Reply;
+import io.github.doubledutch.transport.Request;
 import java.util.Set;
 
 /** The class of an attempt's result, as test/clients/conformance/RULES.md defines it. */

@@ -1,11 +1,11 @@
 package io.github.doubledutch;
 
+import io.github.doubledutch.transport.Clock;
+import io.github.doubledutch.transport.Lane;
+import io.github.doubledutch.transport.Reply;
+import io.github.doubledutch.transport.Request;
+import io.github.doubledutch.transport.Transport;
 import io.github.doubledutch.values.Endpoint;
-import io.github.doubledutch.wire.Clock;
-import io.github.doubledutch.wire.Lane;
-import io.github.doubledutch.wire.Reply;
-import io.github.doubledutch.wire.Request;
-import io.github.doubledutch.wire.Transport;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Future;

@@ -1,7 +1,7 @@
 package io.github.doubledutch;
 
+import io.github.doubledutch.transport.Clock;
 import io.github.doubledutch.values.Files;
-import io.github.doubledutch.wire.Clock;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.security.GeneralSecurityException;

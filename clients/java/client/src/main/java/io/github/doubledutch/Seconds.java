@@ -1,6 +1,6 @@
 package io.github.doubledutch;
 
-import io.github.doubledutch.wire.JsonObject;
+import io.github.doubledutch.transport.JsonObject;
 import java.time.Duration;
 
 /** Converts between {@link Duration} and seconds, the unit of the API. */

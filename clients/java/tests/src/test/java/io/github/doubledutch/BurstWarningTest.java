@@ -5,7 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.github.doubledutch.wire.Reply;
+import io.github.doubledutch.transport.Reply;
 import java.io.File;
 import java.io.IOException;
 import java.lang.reflect.Method;

@@ -6,8 +6,8 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import io.github.doubledutch.transport.Clock;
 import io.github.doubledutch.values.Addresses;
-import io.github.doubledutch.wire.Clock;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;

@@ -1,12 +1,12 @@
 package io.github.doubledutch;
 
+import io.github.doubledutch.transport.Clock;
+import io.github.doubledutch.transport.JsonObject;
+import io.github.doubledutch.transport.NetworkErrors;
+import io.github.doubledutch.transport.Reply;
+import io.github.doubledutch.transport.Request;
+import io.github.doubledutch.transport.Transport;
 import io.github.doubledutch.values.Endpoint;
-import io.github.doubledutch.wire.Clock;
-import io.github.doubledutch.wire.JsonObject;
-import io.github.doubledutch.wire.NetworkErrors;
-import io.github.doubledutch.wire.Reply;
-import io.github.doubledutch.wire.Request;
-import io.github.doubledutch.wire.Transport;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;

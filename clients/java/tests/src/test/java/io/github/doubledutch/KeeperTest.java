@@ -9,7 +9,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.github.doubledutch.KeeperNetwork.Sent;
-import io.github.doubledutch.wire.Json;
+import io.github.doubledutch.transport.Json;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;

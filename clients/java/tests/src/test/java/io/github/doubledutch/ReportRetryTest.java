@@ -4,9 +4,9 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.github.doubledutch.wire.Clock;
-import io.github.doubledutch.wire.Reply;
-import io.github.doubledutch.wire.Request;
+import io.github.doubledutch.transport.Clock;
+import io.github.doubledutch.transport.Reply;
+import io.github.doubledutch.transport.Request;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.Map;

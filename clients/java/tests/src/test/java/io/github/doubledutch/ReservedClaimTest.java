@@ -6,8 +6,8 @@ import static org.junit.jupiter.api.Assertions.assertNotEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.github.doubledutch.wire.Reply;
-import io.github.doubledutch.wire.Request;
+import io.github.doubledutch.transport.Reply;
+import io.github.doubledutch.transport.Request;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;

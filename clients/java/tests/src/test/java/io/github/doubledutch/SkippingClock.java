@@ -1,6 +1,6 @@
 package io.github.doubledutch;
 
-import io.github.doubledutch.wire.Clock;
+import io.github.doubledutch.transport.Clock;
 import java.time.Duration;
 import java.util.concurrent.atomic.DoubleAdder;
 
