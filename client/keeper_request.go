@@ -22,9 +22,10 @@ const (
 	// maxRenewBody is half of what a server accepts. That is also fewer than its 1,000 elements.
 	maxRenewBody = 32 << 10
 
-	// A request stays open for as long as it can help a lease, but for at least one try timeout, and
-	// for at most maxOpenTimeouts of them. Ending it closes its connection, which an overloaded
-	// server may not replace.
+	// A request stays open for as long as it can help a lease, and for at least one try timeout. Ending
+	// it closes its connection, which an overloaded server may not replace. One request is enough to
+	// await a very slow server, so beside an older one that stays open for longer, a request ends
+	// after maxOpenTimeouts try timeouts.
 	maxOpenTimeouts = 5
 	// Beyond maxOpenRequests, a request ends when it is overdue. An outage would otherwise use up
 	// the application's file descriptors.
@@ -92,7 +93,7 @@ func (k *keeper) newRequestLocked(schedules []*schedule, body []byte, now instan
 	}
 
 	openFor := max(schedules[len(schedules)-1].timeLeft, tryTimeout)
-	if openFor/maxOpenTimeouts > tryTimeout { // a product could overflow
+	if k.isLong(openFor) && k.hasOlderLongRequestLocked(now) {
 		openFor = maxOpenTimeouts * tryTimeout
 	}
 	if len(k.open) >= maxOpenRequests {
@@ -111,6 +112,21 @@ func (k *keeper) newRequestLocked(schedules []*schedule, body []byte, now instan
 	req.attempt.mayBeSent.Store(!k.client.hasOwnTransport) // as in call.launch
 	k.open[req] = struct{}{}
 	return req
+}
+
+// isLong reports whether a request would stay open for more than maxOpenTimeouts try timeouts.
+func (k *keeper) isLong(openFor time.Duration) bool {
+	return openFor/maxOpenTimeouts > k.client.config.tryTimeout // a product could overflow
+}
+
+// hasOlderLongRequestLocked reports whether a long request of an earlier step is still open.
+func (k *keeper) hasOlderLongRequestLocked(now instant) bool {
+	for req := range k.open {
+		if req.attempt.sent < now && k.isLong(req.openFor) {
+			return true
+		}
+	}
+	return false
 }
 
 // send makes the request's only attempt, and handles its outcome.

@@ -324,7 +324,7 @@ func TestHowLongARequestStaysOpen(t *testing.T) {
 	for ttl, want := range map[time.Duration]time.Duration{
 		3 * time.Second:  DefaultTryTimeout,
 		15 * time.Second: 9350 * time.Millisecond, // its time left
-		time.Hour:        maxOpenTimeouts * DefaultTryTimeout,
+		time.Minute:      48900 * time.Millisecond,
 	} {
 		inBubble(t, func(t *testing.T, b *fixture) {
 			c := b.client()
@@ -347,6 +347,36 @@ func TestHowLongARequestStaysOpen(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestLongLeaseSurvivesResponsesThatTakeManyTryTimeouts(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		c := b.client()
+		first := b.lock(c, "first", TTL(time.Minute))
+		b.recordRenewals(always(fault{responseLatency: (maxOpenTimeouts + 1) * DefaultTryTimeout}))
+		time.Sleep(17 * time.Second)
+		second := b.lock(c, "second", TTL(90*time.Second))
+
+		time.Sleep(10 * time.Minute)
+
+		wantValid(t, first, second)
+	})
+}
+
+func TestSilenceKeepsOnlyTheOldestRequestOpenForLong(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		b.lock(b.client(), "x", TTL(time.Hour))
+		sent := b.recordRenewals(always(fault{blackHole: true}))
+
+		time.Sleep(time.Minute)
+
+		for _, req := range sent() {
+			isOld := time.Minute-req.at > maxOpenTimeouts*DefaultTryTimeout
+			if want := isOld && req.number > 0; isDone(req.ctx) != want {
+				t.Errorf("request %d, sent at %v: ended is %v, want %v", req.number, req.at, !want, want)
+			}
+		}
+	})
 }
 
 func TestOutageOpensOnlySoManyRequests(t *testing.T) {
