@@ -168,7 +168,8 @@ func (r renewal) rejection(outcome *locktable.Outcome) error {
 
 // explainRejections adds to the errors of batch who has force-released a lease, and which leases the
 // server has never granted. It makes at most one linearizable read, because the renewed elements
-// wait for that round trip too. If the read fails, the errors keep their plain messages.
+// wait for that round trip too. If the read fails, the local table explains the force-releases, as in
+// [service.Service.BrokenBy], and the other errors keep their plain messages.
 func (s *Frontend) explainRejections(call *call, renewals []renewal, batch []service.Proposal) {
 	var broken, unknown []int // the positions in batch of the leases that may be so
 	for i := range batch {
@@ -194,18 +195,23 @@ func (s *Frontend) explainRejections(call *call, renewals []renewal, batch []ser
 		return
 	}
 
-	var age time.Duration
-	err := s.svc.Read(call, func(table *locktable.Table, now locktable.Time) {
-		age = time.Duration(now).Round(time.Second)
-		keepUnknown(table, now)
+	addOperators := func(table *locktable.Table) {
 		for _, i := range broken {
 			key, _ := locktable.ParseKey(renewals[i].secret())
 			if by := apierr.BrokenIn(table, key); by != nil {
 				batch[i].Err = withOperator(batch[i].Err, by)
 			}
 		}
+	}
+
+	var age time.Duration
+	err := s.svc.Read(call, func(table *locktable.Table, now locktable.Time) {
+		age = time.Duration(now).Round(time.Second)
+		keepUnknown(table, now)
+		addOperators(table)
 	})
 	if err != nil {
+		s.backend.ReadStale(func(table *locktable.Table, _ uint64, _ time.Duration) { addOperators(table) })
 		return
 	}
 	for _, i := range unknown {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
@@ -260,6 +261,32 @@ type lastRejectingBackend struct{ server.Backend }
 func (b lastRejectingBackend) ProposeAll(ctx context.Context, batch []node.Proposal) {
 	batch[len(batch)-1].Err = node.ErrOverloaded
 	b.Backend.ProposeAll(ctx, batch)
+}
+
+// readlessBackend fails every linearizable read, like a node whose leader has just been lost.
+type readlessBackend struct{ server.Backend }
+
+func (readlessBackend) Read(context.Context, func(*locktable.Table, locktable.Time)) error {
+	return node.ErrUnavailable
+}
+
+// Without "stopping", run kills its command at once instead of letting it stop.
+func TestForceReleaseIsExplainedEvenIfTheReadFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		srv.Hold("stopping", 1, "")
+		srv.Hold("ended", 2, "")
+		srv.Want(202, "*", "DELETE", "/v1/locks/stopping/holders?reason=hung", "")
+		srv.OK("DELETE", "/v1/locks/ended/holders?reason=gone&now=true", "")
+		srv.UseBackend(readlessBackend{srv.Backend})
+		all := []renewable{lockOf("stopping", 1), lockOf("ended", 2)}
+
+		results := renewTogether(srv, all)
+
+		wantFields(t, results[0], "code=broken reason=hung stopping=true")
+		wantFields(t, results[1], "code=broken reason=gone stopping=<nil>")
+		wantFields(t, srv.Problem(409, apierr.CodeBroken, "POST", all[0].path, all[0].body), "stopping=true")
+	})
 }
 
 func TestErrorOfTheNodeIsNoResultOfARenewal(t *testing.T) {
