@@ -16,10 +16,14 @@ const shutdownPage = "docs/reference/client-shutdown.md"
 // testShutdownRecipe runs a recipe of the shutdown page, which acquires one lock and then prints
 // "working". At SIGTERM, it must release that lock and exit.
 func testShutdownRecipe(t *testing.T, command harness.Command) {
+	testReleaseAtSignal(t, command, syscall.SIGTERM)
+}
+
+func testReleaseAtSignal(t *testing.T, command harness.Command, signal syscall.Signal) {
 	worker := startReplica(t, startServer(t), command)
 	worker.await(t, "the work starts", func() bool { return strings.Contains(worker.output.String(), "working") })
 
-	must(t, worker.Signal(syscall.SIGTERM))
+	must(t, worker.Signal(signal))
 	harness.Eventually(t, "the worker exits", worker.IsGone)
 	checkReleasedOnce(t, worker)
 }
