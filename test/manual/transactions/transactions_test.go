@@ -236,3 +236,32 @@ func TestStatementReturnsTheNewestToken(t *testing.T) {
 		}
 	}
 }
+
+// The guide to testing warns of this.
+func TestTestServerMakesTheTokensOfARunningServerStale(t *testing.T) {
+	db := startPostgres(t)
+	db.reset(t)
+	prepare := "PREPARE take AS " + printed(t, guide, "statement")
+
+	// writerOfNewServer returns a function that reports whether a new lease has passed the fence.
+	writerOfNewServer := func() func() bool {
+		dd, err := client.New([]string{harness.StartServer(t, harness.ServeCommand(serverProgram)).URL})
+		must(t, err)
+		t.Cleanup(func() { _ = dd.Close() })
+
+		return func() bool {
+			lease, err := dd.Lock(t.Context(), client.NewKey())
+			must(t, err)
+			token := strconv.FormatUint(lease.Token(), 10)
+			return db.Query(t, prepare+"; EXECUTE take('counter', "+token+")") == token
+		}
+	}
+
+	development := writerOfNewServer()
+	if !development() || !writerOfNewServer()() {
+		t.Fatal("the first fencing token of a server is stale")
+	}
+	if development() {
+		t.Error("the running server still passes the fence, so the guide's warning is outdated")
+	}
+}
