@@ -1,5 +1,5 @@
 // Package transactions runs the examples of docs/guides/transactions.md, and the manual's examples
-// for FastAPI and Rails, as printed, against a real PostgreSQL.
+// for FastAPI, Rails and Alembic, as printed, against a real PostgreSQL.
 //
 // Each example becomes part of a small application from testdata. For each line {"id": N} on its
 // standard input, the application calls the example concurrently, and then prints {"id": N}, with a

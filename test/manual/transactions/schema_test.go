@@ -42,12 +42,7 @@ func TestDjangoMigratesTheFenceTable(t *testing.T) {
 func TestAlembicMigratesTheFenceTable(t *testing.T) {
 	db := startPostgres(t)
 	dir := stacks["sqlalchemy"].assemble(t)
-	alembic := pythonTool(t, "alembic", dir, db)
-
-	alembic("init", "migrations")
-	replaceLine(t, filepath.Join(dir, "alembic.ini"), "sqlalchemy.url =", "sqlalchemy.url = postgresql+psycopg://")
-	replaceLine(t, filepath.Join(dir, "migrations/env.py"), "target_metadata =",
-		"from with_sqlalchemy.models import Base\ntarget_metadata = Base.metadata")
+	alembic := setUpAlembic(t, dir, db)
 
 	// The check fails if a new migration would drop or change a table that was created with SQL.
 	db.Query(t, printed(t, guide, "schema"))
@@ -57,6 +52,16 @@ func TestAlembicMigratesTheFenceTable(t *testing.T) {
 	alembic("revision", "--autogenerate")
 	alembic("upgrade", "head")
 	requireFenceTable(t, db)
+}
+
+// setUpAlembic prepares migrations for the SQLAlchemy application in dir, and returns Alembic's command.
+func setUpAlembic(t *testing.T, dir string, db *database) func(args ...string) string {
+	alembic := pythonTool(t, "alembic", dir, db)
+	alembic("init", "migrations")
+	replaceLine(t, filepath.Join(dir, "alembic.ini"), "sqlalchemy.url =", "sqlalchemy.url = postgresql+psycopg://")
+	replaceLine(t, filepath.Join(dir, "migrations/env.py"), "target_metadata =",
+		"from with_sqlalchemy.models import Base\ntarget_metadata = Base.metadata")
+	return alembic
 }
 
 // pythonTool returns a function that runs a module's command line for the application in dir.

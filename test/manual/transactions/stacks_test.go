@@ -19,6 +19,7 @@ const (
 	guide               = "docs/guides/transactions.md"
 	frameworksPage      = "docs/clients/frameworks.md"
 	languagesPage       = "docs/clients/other-languages.md"
+	tasksGuide          = "docs/guides/tasks.md"
 	troubleshootingPage = "docs/operate/troubleshooting.md"
 )
 
