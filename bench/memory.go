@@ -9,14 +9,14 @@ import (
 // A nodeSize is an amount of memory in which a node should survive its default server limits.
 type nodeSize struct {
 	name    string // for -only
-	memory  int    // in MiB
-	maxPeak int    // in MiB; from 1 GiB up, it leaves a tenth for the kernel's socket buffers
+	runtime int    // the GOMEMLIMIT that the server derives from a cgroup of this size, in MiB
+	maxPeak int    // in MiB; it leaves a twentieth for the kernel's socket buffers, and from 1 GiB up a tenth
 }
 
 var nodeSizes = []nodeSize{
-	{name: "256MiB", memory: 256, maxPeak: 256},
-	{name: "1GiB", memory: 1024, maxPeak: 921},
-	{name: "2GiB", memory: 2048, maxPeak: 1843},
+	{name: "256MiB", runtime: 212, maxPeak: 243},
+	{name: "1GiB", runtime: 901, maxPeak: 921},
+	{name: "2GiB", runtime: 1802, maxPeak: 1843},
 }
 
 // serverLimits are the limits that a server logs when it starts to serve.

@@ -131,7 +131,7 @@ func (c *memoryCluster) serve(node int, flags ...string) (err error) {
 
 // startMeasured starts a command with the GOMEMLIMIT that it would derive from a cgroup.
 func (c *memoryCluster) startMeasured(args ...string) (*exec.Cmd, error) {
-	goMemLimit := fmt.Sprintf("GOMEMLIMIT=%dMiB", c.size.memory*88/100)
+	goMemLimit := fmt.Sprintf("GOMEMLIMIT=%dMiB", c.size.runtime)
 	command := append([]string{"env", "GOGC=100", goMemLimit, c.host.doubledutch()}, args...)
 	if err := c.host.start("", command...); err != nil {
 		return nil, err

@@ -37,6 +37,7 @@ func TestMemoryLimitFollowsTheCgroup(t *testing.T) {
 			{"4000000000", 3_520_000_000},
 			{"nonsense", 3_520_000_000},
 			{"2000000000", 1_760_000_000},
+			{"200000000", 166_000_000},
 			{"64000000000", 7_040_000_000}, // more than the machine has
 		} {
 			if err := os.WriteFile(file, []byte(step.memoryMax), 0o600); err != nil {

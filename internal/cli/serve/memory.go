@@ -21,7 +21,11 @@ const (
 	memoryPerConnection = 256 << 10
 	memoryPerWaiter     = 128 << 10 // for a request that waits on an HTTP/2 stream
 	memoryPerSession    = 64 << 10  // with its stored replies
-	taskMemoryDivisor   = 5
+
+	// Tasks get a fifth of the memory, but a sixth of a small one, which the reserve nearly fills.
+	taskMemoryDivisor      = 5
+	smallTaskMemoryDivisor = 6
+	smallMemory            = 320 << 20
 
 	minDefaultLocks       = 10_000
 	minDefaultConnections = 250
@@ -43,7 +47,11 @@ func (s *Cmd) fitMemory(limit uint64) {
 	spare := limit - min(limit, reservedMemory)
 
 	if isDefault("max-task-memory") {
-		s.MaxTaskMemory = cmdutil.ByteSize(min(limit/taskMemoryDivisor, uint64(s.MaxTaskMemory)))
+		share := limit / taskMemoryDivisor
+		if limit < smallMemory {
+			share = limit / smallTaskMemoryDivisor
+		}
+		s.MaxTaskMemory = cmdutil.ByteSize(min(share, uint64(s.MaxTaskMemory)))
 	}
 	locks := max(spare/memoryPerLock, minDefaultLocks)
 	if isDefault("max-locks") {

@@ -14,8 +14,8 @@ func TestDefaultLimitsFollowTheMemory(t *testing.T) {
 		taskMemory         uint64
 		locks, connections int
 	}{
-		"less than the reserve": {50 * mebibyte, "", 10 * mebibyte, 10_000, 250},
-		"a node with 256 MiB":   {225 * mebibyte, "", 45 * mebibyte, 10_000, 250},
+		"less than the reserve": {60 * mebibyte, "", 10 * mebibyte, 10_000, 250},
+		"a node with 256 MiB":   {210 * mebibyte, "", 35 * mebibyte, 10_000, 250},
 		"a node with 1 GiB":     {900 * mebibyte, "", 180 * mebibyte, 89_600, 2_800},
 		"a large machine":       {100 * gibibyte, "", 384 * mebibyte, 2_000_000, 20_000},
 		"unknown memory":        {math.MaxInt64, "", 384 * mebibyte, 2_000_000, 20_000},
