@@ -18,6 +18,7 @@ const (
 	// In the stories of this file, these stand for attempts that end without a report.
 	lost     = "the claim was lost"
 	released = "the claimant gave up its claim without reporting an outcome"
+	stopped  = "stopped by ann: it hangs"
 )
 
 // attemptWith makes an attempt of the job that ends with an error, or in one of the ways above.
@@ -29,6 +30,12 @@ func (s *story) attemptWith(j job, end string) {
 		s.advanceTo(s.elapsed + time.Minute)
 	case released:
 		s.release(s.begin(j))
+	case stopped:
+		s.begin(j)
+		s.require(command.FromControlTask(&command.ControlTask{
+			Name: taskName, Action: command.TaskControl_CONTROL_STOP, Token: s.report().Token, Now: true,
+			Owner: "ann", Reason: "it hangs",
+		}), locktable.Done)
 	default:
 		s.fail(s.begin(j), end)
 	}
@@ -44,6 +51,9 @@ func TestSuccessKeepsTheLastErrorOfItsRun(t *testing.T) {
 		"an error without a text":       {[]string{"first", ""}, "", "first"},
 		"an error and a lost claim":     {[]string{"first", lost}, lost, "first"},
 		"an error and a released claim": {[]string{"first", released}, released, "first"},
+		"an error and a stop":           {[]string{"first", stopped}, stopped, "first"},
+		"a lost claim and a stop":       {[]string{lost, stopped}, stopped, stopped},
+		"only a stop":                   {[]string{stopped}, stopped, stopped},
 		"only a lost claim":             {[]string{lost}, "", lost},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -34,8 +34,8 @@ func TestReleasedVersionsReplayJobsAsBefore(t *testing.T) {
 		{11, 11, "dd42e0f9b8d8c0f5", "43800d778fd06be7"},
 		{11, 12, "b077849ae703b8b9", "8d2b129e4a14e301"},
 		{12, 12, "8dc9fb641f06e82f", "9465c3338bad467c"},
-		{12, 13, "847f7064caa1509b", "e20dc37147c1d5f2"},
-		{13, 13, "46c1f7cf88868d9a", "e286f22bb0d385ee"},
+		{12, 13, "847f7064caa1509b", "a792d17ebe0d43ea"},
+		{13, 13, "0508264339ff3873", "f322e86a4f9af771"},
 	} {
 		t.Run(fmt.Sprintf("version %d to %d", row.from, row.to), func(t *testing.T) {
 			logs, want := manyLogs, row.afterMany

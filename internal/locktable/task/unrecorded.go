@@ -105,7 +105,7 @@ func (s *Store) endWithLostAttempt(task *Task, run targetRun, lost *state) {
 
 func (s *Store) recordLostAttempt(task *Task, lost *state) {
 	s.amendEntry(task, lost, func(entry *Run) {
-		entry.replaceText(lost.text)
+		s.replaceText(entry, lost.text)
 		entry.Outcome = outcomeOfStatus[lost.status]
 		entry.Attempts++
 		entry.Token = lost.token
