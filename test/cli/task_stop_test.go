@@ -82,3 +82,11 @@ func TestWrongCommandsForAHungAttemptChangeNothing(t *testing.T) {
 
 	s.client("task", "renew", "job", key).check(exitcode.OK, "")
 }
+
+func TestTaskStopOfAnAtMostOnceTaskSaysWhoAndWhy(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, doubledutch(t, "--volatile"))
+	s.client("task", "claim", "job", "--ttl", "1h", "--at-most-once").check(exitcode.OK, "")
+
+	s.stopJob("--now").check(exitcode.OK, "without a result (last error: stopped by ann: it hangs); resolve it")
+}
