@@ -20,6 +20,8 @@ import (
 const (
 	// The health port has its own connection limit, so that clients cannot use up its connections.
 	maxHealthConnections = 32
+	// A prober needs a few at a time, and no other address can take them all.
+	maxHealthConnectionsPerIP = 8
 	// healthTimeout is how long a probe has for its request, and for reading the response.
 	healthTimeout = 5 * time.Second
 )
@@ -53,7 +55,7 @@ func (s *Server) listenHealth() (*healthPort, error) {
 	}
 	server.SetKeepAlivesEnabled(false)
 
-	limiter := netutil.NewLimiter(maxHealthConnections, -1, uncounted{})
+	limiter := netutil.NewLimiter(maxHealthConnections, maxHealthConnectionsPerIP, uncounted{})
 	return &healthPort{listener: limiter.Bound(ln, nil), http: server}, nil
 }
 

@@ -72,3 +72,24 @@ func TestHealthPortClosesSilentConnections(t *testing.T) {
 		}
 	})
 }
+
+func TestOneAddressCannotFillTheHealthPort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t, withHealthPort, func(config *server.Config) {
+			listen := config.ListenFunc
+			config.ListenFunc = func(hostport string) (net.Listener, error) {
+				listener, err := listen(hostport)
+				return remoteListener{listener}, err
+			}
+		})
+		for range 8 {
+			dialHealthPort(t, srv)
+		}
+
+		start := time.Now()
+		_, _ = io.Copy(io.Discard, dialHealthPort(t, srv))
+		if took := time.Since(start); took > 0 {
+			t.Errorf("the ninth connection of one address stayed open for %v", took)
+		}
+	})
+}
