@@ -64,3 +64,16 @@ func TestHistorySaysThatItWasCut(t *testing.T) {
 		}
 	}
 }
+
+func TestHistoryCountsAnOutageAsHeld(t *testing.T) {
+	const response = `{"holds":[{"since":"2026-01-15T12:00:00Z","ended":"2026-01-15T12:03:00Z","held_for":51}]}`
+	var history historyResponse
+	if err := json.Unmarshal([]byte(response), &history); err != nil {
+		t.Fatal(err)
+	}
+
+	var out strings.Builder
+	if err := history.print(&out, time.Time{}); err != nil || !strings.Contains(out.String(), " 3m") {
+		t.Errorf("got %q (%v), want a lease of three minutes", out.String(), err)
+	}
+}
