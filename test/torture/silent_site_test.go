@@ -165,6 +165,7 @@ func (s *site) startCluster() {
 		n.flags = []string{
 			"--tls-cert", cert + ".pem", "--tls-key", cert + "-key.pem", "--api-key", adminKey, "--issuer-ca", s.issuer.CA,
 			"--terraform", "--mysql-listen", s.net.address(n.index) + ":" + string(mysqlProtocol),
+			"--health-listen", s.net.address(n.index) + ":7335",
 			"--cluster-timing", "wan", // elections take longer, and a busy machine does not cause any
 		}
 	}
@@ -194,12 +195,14 @@ func (s *site) nodeURLs() (urls []string) {
 
 // startProxy starts a shipped configuration with the site's name, addresses and certificates.
 func (s *site) startProxy(p recipes.Proxy) {
-	edits := []string{"locks.example.com", proxyName(p), "/etc/doubledutch", s.path("certs")}
+	edits := []string{"locks.example.com", proxyName(p)}
 	for i := range nodeCount {
 		edits = append(edits, fmt.Sprintf("10.0.0.%d:", i+1), s.net.address(i)+":")
 	}
 	if p == recipes.HAProxyTCP {
 		edits = append(edits, recipes.WithStats(s.path("stats"))...)
+	} else {
+		edits = append(edits, "/etc/doubledutch", s.path("certs"))
 	}
 	log, err := os.Create(s.path(fmt.Sprintf("%s-%d.log", p.Name, proxyHosts[p])))
 	s.must(err)

@@ -31,6 +31,7 @@ type site struct {
 	addresses []string // of the nodes
 	redis     []string // of the nodes
 	mysql     []string // of the nodes
+	health    []string // of the nodes
 	peers     []string // of the nodes
 	listen    string   // of the proxy
 	url       string   // of the proxy
@@ -39,8 +40,8 @@ type site struct {
 
 func startSite(t *testing.T) *site {
 	t.Helper()
-	free := harness.FreeAddresses(13)
-	s := &site{dir: t.TempDir(), addresses: free[:3], listen: free[3], redis: free[7:10], mysql: free[10:]}
+	free := harness.FreeAddresses(16)
+	s := &site{dir: t.TempDir(), addresses: free[:3], listen: free[3], redis: free[7:10], mysql: free[10:13], health: free[13:]}
 	s.url = "https://" + host + s.port()
 	s.peers = free[4:7]
 	s.writeCertificates(t)
@@ -71,7 +72,7 @@ func (s *site) startNode(t *testing.T, i int) process {
 	name := fmt.Sprint("n", i+1)
 	return start(t, []string{"DOUBLEDUTCH_API_KEY=" + apiKey}, program, "serve", "--terraform",
 		"--name", name, "--data-dir", s.path(name), "--listen", s.addresses[i], "--redis-listen", s.redis[i], "--mysql-listen", s.mysql[i],
-		"--tls-cert", s.path("proxy.pem"), "--tls-key", s.path("proxy.pem.key"),
+		"--health-listen", s.health[i], "--tls-cert", s.path("proxy.pem"), "--tls-key", s.path("proxy.pem.key"),
 		"--cluster-listen", s.peers[i], "--cluster", fmt.Sprintf("n1=%s,n2=%s,n3=%s", s.peers[0], s.peers[1], s.peers[2]))
 }
 
@@ -85,6 +86,12 @@ func (s *site) path(name string) string { return filepath.Join(s.dir, name) }
 // port returns the proxy's port, with its colon.
 func (s *site) port() string { return s.listen[strings.LastIndex(s.listen, ":"):] }
 
+// checkPort returns HAProxy's option for the health port of the node with index i.
+func (s *site) checkPort(i int) string {
+	_, port, _ := net.SplitHostPort(s.health[i])
+	return " port " + port
+}
+
 // startProxy starts a proxy with the site's addresses and paths.
 func (s *site) startProxy(t *testing.T, p Proxy, moreEdits ...string) process {
 	t.Helper()
@@ -93,7 +100,13 @@ func (s *site) startProxy(t *testing.T, p Proxy, moreEdits ...string) process {
 		Caddy:   {":443 {", s.port() + " {\n\tbind " + strings.TrimSuffix(s.listen, s.port())},
 		Nginx:   {"listen 443", "listen " + s.listen},
 	}[p]
-	edits = append(edits, "/etc/doubledutch", s.dir, "10.0.0.1:7333", s.addresses[0], "10.0.0.2:7333", s.addresses[1], "10.0.0.3:7333", s.addresses[2])
+	edits = append(edits, "/etc/doubledutch", s.dir)
+	for i, address := range s.addresses {
+		if p == HAProxy {
+			address += s.checkPort(i)
+		}
+		edits = append(edits, fmt.Sprintf("10.0.0.%d:7333", i+1), address)
+	}
 	c := p.Command(t, s.dir, s.listen, append(edits, moreEdits...)...)
 	return start(t, c.Env, c.Argv...)
 }

@@ -28,10 +28,9 @@ func startTCPProxy(t *testing.T, s *site, edits ...string) (front []string, stat
 	t.Helper()
 	front, stats = harness.FreeAddresses(2), s.path("stats")
 	edits = append(edits, WithStats(stats)...)
-	edits = append(edits, "/etc/doubledutch", s.dir, "bind :6379", "bind "+front[0], "bind :3306", "bind "+front[1])
-	for i, address := range s.addresses {
-		_, port, _ := net.SplitHostPort(address)
-		edits = append(edits, fmt.Sprintf("10.0.0.%d:6379", i+1), s.redis[i]+" port "+port, fmt.Sprintf("10.0.0.%d:3306", i+1), s.mysql[i])
+	edits = append(edits, "bind :6379", "bind "+front[0], "bind :3306", "bind "+front[1])
+	for i := range s.addresses {
+		edits = append(edits, fmt.Sprintf("10.0.0.%d:6379", i+1), s.redis[i]+s.checkPort(i), fmt.Sprintf("10.0.0.%d:3306", i+1), s.mysql[i])
 	}
 	c := HAProxyTCP.Command(t, s.dir, "", edits...)
 	start(t, c.Env, c.Argv...)
