@@ -8,7 +8,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-func TestTextTasksAndLocksAreReportedNearTheirLimits(t *testing.T) {
+func TestResourcesAreReportedNearTheirLimits(t *testing.T) {
 	for name, c := range map[string]struct {
 		used map[locktable.Resource]uint64 // of 1,000
 		want string
@@ -19,7 +19,8 @@ func TestTextTasksAndLocksAreReportedNearTheirLimits(t *testing.T) {
 		"both":             {map[locktable.Resource]uint64{locktable.ResourceText: 850, locktable.ResourceTasks: 990}, "99% of the limit on task records"},
 		"into the reserve": {map[locktable.Resource]uint64{locktable.ResourceText: 1100}, "110% of the limit on text"},
 		"locks":            {map[locktable.Resource]uint64{locktable.ResourceLocks: 800}, "80% of the limit on locks (--max-locks)"},
-		"the others":       {map[locktable.Resource]uint64{locktable.ResourceClaims: 1000, locktable.ResourceSessions: 1000}, ""},
+		"leases":           {map[locktable.Resource]uint64{locktable.ResourceClaims: 800}, "80% of the limit on leases and waiters (--max-leases)"},
+		"sessions":         {map[locktable.Resource]uint64{locktable.ResourceSessions: 800}, "80% of the limit on sessions (--max-sessions)"},
 	} {
 		view := Cluster{Self: "n1", Members: []Member{{Name: "n1", Voter: true, Leader: true, Reachable: true}}}
 		for resource, used := range c.used {

@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -30,6 +31,9 @@ func TestWaiterLimitRejectsOnlyNewWaiters(t *testing.T) {
 			t.Errorf("the gauge is %v, want 1", got)
 		}
 
+		if findings := fmt.Sprint(srv.OK("GET", "/v1/findings", "")); !strings.Contains(findings, "100% of the limit on waiting requests") {
+			t.Errorf("the findings do not report the limit: %s", findings)
+		}
 		for _, test := range []struct{ path, body string }{
 			{"/v1/locks/held", `{"wait":1}`},
 			{"/v1/locks", `{"wait":1,"names":["free","held"]}`},

@@ -10,9 +10,6 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 )
 
-// resourceWaitingRequests is the resource that --max-waiters limits.
-const resourceWaitingRequests locktable.Resource = "waiting_requests"
-
 // WaiterLimit is the number of requests waiting at this node from which it rejects new waiters. Such
 // a request takes far more memory than its queue position, and one HTTP/2 connection can carry 128.
 //
