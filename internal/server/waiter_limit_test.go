@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
@@ -30,10 +31,10 @@ func TestWaiterLimitRejectsOnlyNewWaiters(t *testing.T) {
 		if got := srv.Metric("capacity_used", "waiting_requests"); got != 1 {
 			t.Errorf("the gauge is %v, want 1", got)
 		}
-
 		if findings := fmt.Sprint(srv.OK("GET", "/v1/findings", "")); !strings.Contains(findings, "100% of the limit on waiting requests") {
 			t.Errorf("the findings do not report the limit: %s", findings)
 		}
+
 		for _, test := range []struct{ path, body string }{
 			{"/v1/locks/held", `{"wait":1}`},
 			{"/v1/locks", `{"wait":1,"names":["free","held"]}`},
@@ -58,5 +59,32 @@ func TestWaiterLimitRejectsOnlyNewWaiters(t *testing.T) {
 
 		time.Sleep(10 * time.Second) // the other wait ends
 		srv.Problem(409, apierr.CodeHeld, "POST", "/v1/locks/held", `{"wait":1}`)
+	})
+}
+
+// laggingNode is a follower that has not applied the entries since stale was current.
+type laggingNode struct {
+	server.Backend
+	stale *locktable.Table
+}
+
+func (n laggingNode) ReadStale(view func(*locktable.Table, uint64, time.Duration)) {
+	view(n.stale, 0, 0)
+}
+
+func TestWaiterLimitGrantsALockThatALaggingNodeStillSeesHeld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		beforeRelease := servertest.Start(t)
+		beforeRelease.OK("POST", "/v1/locks/released", "")
+		var stale *locktable.Table
+		beforeRelease.Backend.ReadStale(func(table *locktable.Table, _ uint64, _ time.Duration) { stale = table })
+
+		srv := servertest.Start(t, func(config *server.Config) { config.MaxWaiters = 1 })
+		srv.UseBackend(laggingNode{srv.Backend, stale})
+		srv.OK("POST", "/v1/locks/held", "")
+		go func() { _, _ = srv.Request(t.Context(), "POST", "/v1/locks/held", `{"wait":10}`) }()
+		synctest.Wait()
+
+		srv.OK("POST", "/v1/locks/released", `{"wait":1}`)
 	})
 }

@@ -23,20 +23,25 @@ type WaiterLimit struct {
 // SetWaiterLimit sets the limit on waiting requests. It must be called before the first request.
 func (s *Service) SetWaiterLimit(limit WaiterLimit) { s.waiterLimit = limit }
 
-// checkWaiterLimit rejects cmd at the limit if, as far as this node knows, it would be a new waiter.
+// checkWaiterLimit rejects cmd at the limit if it would be a new waiter.
 // An acquire of a free lock passes, because the others may be waiting for its caller.
-func (s *Service) checkWaiterLimit(cmd Queued) error {
+func (s *Service) checkWaiterLimit(client Client, cmd Queued) error {
 	limit := s.waiterLimit
 	if cmd.GetWait() == 0 || limit.Requests == 0 || s.waiting.Load() < int64(limit.Requests) {
 		return nil
 	}
 
 	isNewWaiter := false
-	s.backend.ReadStale(func(table *locktable.Table, _ uint64, _ time.Duration) {
-		isNewWaiter = !hasKey(table, cmd) && mustWait(table, cmd)
-	})
+	check := func(table *locktable.Table) { isNewWaiter = !hasKey(table, cmd) && mustWait(table, cmd) }
+	s.backend.ReadStale(func(table *locktable.Table, _ uint64, _ time.Duration) { check(table) })
 	if !isNewWaiter {
 		return nil
+	}
+
+	// This node may not have applied a release yet, or the queue position that the key has got elsewhere.
+	err := s.Read(client, func(table *locktable.Table, _ locktable.Time) { check(table) })
+	if err != nil || !isNewWaiter {
+		return err
 	}
 
 	limit.Rejected()
