@@ -7,7 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
@@ -153,6 +155,25 @@ func TestWallClockThatIsAheadIsAFinding(t *testing.T) {
 		setCalendar(srv, time.Now())
 		if got := findingIDs(srv); got != "" {
 			t.Errorf("after a step back: got %q", got)
+		}
+	})
+}
+
+// haltedNode is a node that has stopped serving since the last survey of its locks.
+type haltedNode struct{ server.Backend }
+
+func (haltedNode) ReadStale(func(*locktable.Table, uint64, time.Duration)) {}
+
+func TestHaltedNodeDoesNotLeaveTasksOutOfItsFindings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		failTask(srv, "report", "")
+		srv.OK("GET", "/v1/findings", "")
+
+		srv.UseBackend(haltedNode{srv.Backend})
+
+		for _, path := range []string{"/v1/findings", "/v1/attention"} {
+			srv.Problem(503, apierr.CodeUnavailable, "GET", path, "")
 		}
 	})
 }
