@@ -17,7 +17,7 @@ from doubledutch.lease_base import Loss
 
 from .common import TIMEOUT, FakeCase, has, run_script
 from .fake import Action, Received, respond
-from .test_renewal_thread import TTL, grant
+from .test_aio_keeper import TTL, grant
 
 LOOKS: dict[str, Callable[[Any], object]] = {
     "lost": lambda claim: claim.lost,

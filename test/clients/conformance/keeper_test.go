@@ -9,9 +9,6 @@ import (
 
 // withoutKeeper lists the drivers whose clients still renew each lease through its single route.
 var withoutKeeper = []string{
-	"python-asyncio",
-	"python-threads",
-
 	"typescript",
 }
 

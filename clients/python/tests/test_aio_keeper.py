@@ -6,6 +6,7 @@ A call of `eventually` inside a coroutine blocks that loop, as the application's
 import asyncio
 import contextvars
 import os
+import queue
 import threading
 import time
 import unittest
@@ -14,8 +15,9 @@ from typing import Any
 from unittest import mock
 
 from doubledutch import LeaseLost, aio
-from doubledutch.aio import renewal_thread, renewer
-from doubledutch.aio.renewer import Renewer
+from doubledutch.aio import backup
+from doubledutch.keeper import thread as keeper_thread
+from doubledutch.wire import TransportFailure
 
 from .common import TIMEOUT, FakeCase, eventually, fast_renewals, has, run_script
 from .fake import HANG, Action, FakeServer, Received, respond
@@ -31,6 +33,20 @@ def grant(received: Received, **more: object) -> Action:
 
 def renewals(server: FakeServer) -> list[Received]:
     return [received for received in server.received if received.path.endswith("/renew")]
+
+
+def schedule_of(held: Any) -> Any:
+    """Returns what the keeper in the timer thread knows about a lease of either client, or None."""
+    keeper = held._renewer._keeper if held._loop is None else held._renewer._in_thread
+    return keeper._schedules.get(held._renewal)
+
+
+def is_kept(held: Any) -> bool:
+    return schedule_of(held) is not None
+
+
+def is_in_review(session: Any) -> bool:
+    return bool(schedule_of(session).is_in_review)
 
 
 def block_until_renewed(held: Any) -> None:
@@ -53,8 +69,7 @@ class RenewalCase(FakeCase):
         self.threads_before = set(threading.enumerate())
 
         # The process's own thread may be serving the leases that other tests have left.
-        self.thread = renewal_thread.RenewalThread()
-        patch = mock.patch.object(renewal_thread, "of_process", return_value=self.thread)
+        patch = mock.patch.object(keeper_thread, "_timer_of", return_value=keeper_thread._Timer(queue.SimpleQueue()))
         patch.start()
         self.addCleanup(patch.stop)
 
@@ -64,29 +79,9 @@ class RenewalCase(FakeCase):
 
     def await_end_of_thread(self) -> None:
         def renewers() -> list[threading.Thread]:
-            return [thread for thread in set(threading.enumerate()) - self.threads_before if thread.name == "doubledutch-renewer"]
+            return [thread for thread in set(threading.enumerate()) - self.threads_before if thread.name == "doubledutch-keeper"]
 
         eventually("the renewal thread ends", lambda: not renewers())
-
-
-class ReleaseTest(RenewalCase):
-    def test_renewal_in_flight_outlasts_the_release(self) -> None:
-        server = self.serve(lambda received: HANG if received.path == "/v1/locks/a/renew" else grant(received))
-        dd = aio.Client(server.url, ttl=TTL, try_timeout=TIMEOUT)
-
-        async def main() -> None:
-            async with dd.lock("other"):
-                async with dd.lock("a") as lease:
-                    await until(lambda: any(renewal.path == "/v1/locks/a/renew" for renewal in renewals(server)))
-                    task = lease._renewer._task_in_thread
-
-                # A cancellation would need only a few iterations of the thread's loop.
-                for _ in range(10):
-                    await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(asyncio.sleep(0), task.get_loop()))
-                self.assertFalse(task.done())
-
-        with mock.patch.object(renewer, "LAST_RENEWAL_GRACE", TIMEOUT):
-            self.run_fast(main())
 
 
 class BlockedLoopTest(RenewalCase):
@@ -148,7 +143,7 @@ class BlockedLoopTest(RenewalCase):
     def test_maximum_holding_time_ends_the_renewals(self) -> None:
         async def main() -> None:
             lease = await self.dd.lock("a", max_hold=0.5)
-            eventually("the thread has no more to do", lambda: (task := lease._renewer._task_in_thread) and task.done())
+            eventually("the thread has no more to do", lambda: not is_kept(lease))
             self.assertRaisesRegex(LeaseLost, "maximum holding time", lease.check)
 
         self.run_fast(main())
@@ -199,6 +194,28 @@ class ThreadTest(RenewalCase):
             loop.close()
             self.await_end_of_thread()
 
+    def test_stopped_loop_does_not_keep_the_lease_of_an_unfinished_task(self) -> None:
+        async def hold() -> None:
+            async with self.dd.lock("suspended") as lease:
+                held.set_result(lease)
+                await asyncio.Event().wait()
+
+        with fast_renewals(), asyncio.Runner() as runner:
+            loop = runner.get_loop()
+            returned = loop.run_until_complete(self.dd.lock("returned"))
+            held = loop.create_future()
+            task = loop.create_task(hold())
+            suspended = loop.run_until_complete(held)
+
+            block_until_renewed(returned)  # any request from before the stop has been built by now
+            sent_at = schedule_of(suspended).sent_at
+            block_until_renewed(returned)
+            self.assertEqual(schedule_of(suspended).sent_at, sent_at)
+
+            loop.run_until_complete(until(lambda: schedule_of(suspended).sent_at > sent_at))
+            task.cancel()
+            loop.run_until_complete(returned.release())
+
     def test_loop_renews_a_lease_that_the_thread_has_left_unrenewed(self) -> None:
         """The loop then also checks a session's locks."""
         self.server.act = lambda h: BROKEN if h.path == "/v1/locks/broken/renew" else grant(h)
@@ -212,29 +229,25 @@ class ThreadTest(RenewalCase):
                 session.check()
 
         with (
-            mock.patch.object(Renewer, "poll"),
-            mock.patch.multiple("doubledutch.aio.renewer", OVERDUE_AFTER=0.1 / TTL, OVERDUE_CHECK_INTERVAL=0.1 / TTL),
+            mock.patch.object(keeper_thread.ThreadKeeper, "add"),
+            mock.patch.object(backup, "BACKUP_AFTER", 0.1 / TTL),
         ):
             self.run_fast(main())
 
-    def test_release_that_overtakes_a_renewal_is_no_loss(self) -> None:
-        def act(h: Received) -> Action:
-            if not h.path.endswith("/renew"):
-                return grant(h)
-            eventually("the release arrives", lambda: "DELETE /v1/locks/a" in self.server.paths())
-            return respond(404, {"code": "not_held"})
-
+    def test_loop_renews_on_time_and_warns_once_if_all_requests_of_the_thread_fail(self) -> None:
         async def main() -> None:
-            # The renewal must get its response, as it does if the thread is slow to cancel it.
             async with self.dd.lock("a") as lease:
-                await until(lambda: renewals(self.server))
-                lease._renewer._thread = mock.Mock()
-            self.thread.discard(lease._renewer)
-            self.await_end_of_thread()
-            self.assertFalse(lease.lost)
+                await until(lambda: logs.output)
+                end = lease._validity.end
+                await until(lambda: lease._validity.end > end)
 
-        self.server.act = act
-        self.run_fast(main())
+        no_route = mock.patch.object(
+            self.dd._runner._blocking.transport, "send", return_value=TransportFailure("no route", False)
+        )
+        with no_route, self.assertLogs("doubledutch", "WARNING") as logs:
+            self.run_fast(main())
+        [warning] = logs.output
+        self.assertIn("the renewal thread reaches no server", warning)
 
     def test_loop_renews_and_warns_once_if_no_thread_can_start(self) -> None:
         async def main() -> None:
@@ -243,7 +256,7 @@ class ThreadTest(RenewalCase):
                     end = lease._validity.end
                     await until(lambda: lease._validity.end > end)
 
-        no_thread = mock.patch.object(renewal_thread, "start_thread", side_effect=RuntimeError("can't start new thread"))
+        no_thread = mock.patch.object(keeper_thread, "start_thread", side_effect=RuntimeError("can't start new thread"))
         with no_thread, self.assertLogs("doubledutch", "WARNING") as logs:
             self.run_fast(main())
         self.assertEqual(len(logs.output), 1)
@@ -260,7 +273,7 @@ class ThreadTest(RenewalCase):
 HOLDER = """
 import asyncio, time
 from doubledutch import aio
-doubledutch.renewing.RENEW_AFTER = 0.1 / 600
+doubledutch.keeper.schedule.RENEW_AFTER = 0.1 / 600
 dd = aio.Client(url, ttl=600, try_timeout=600)
 async def hold(name, sleep):
     async with dd.lock(name) as lease:
@@ -294,10 +307,34 @@ asyncio.run(main())
         self.assertEqual(self.run_holder(text), b"")
 
     @has("gevent")
-    def test_loop_renews_if_gevent_has_replaced_threads(self) -> None:
+    def test_lease_is_renewed_if_gevent_has_replaced_threads(self) -> None:
         patch = "import warnings\nwarnings.simplefilter('ignore')\nimport gevent.monkey\ngevent.monkey.patch_all()\n"
         errors = self.run_holder("asyncio.run(hold('a', asyncio.sleep))", before=patch)
-        self.assertRegex(errors, b"^cannot start the renewal thread.*greenlets\n$")
+        self.assertEqual(errors, b"")
+
+    @has("gevent")
+    def test_blocked_loop_keeps_its_lease_without_a_warning_if_gevent_has_patched_only_sockets(self) -> None:
+        patch = "import warnings\nwarnings.simplefilter('ignore')\nimport gevent.monkey\ngevent.monkey.patch_all(thread=False, select=False)\n"
+        self.assertEqual(self.run_holder("asyncio.run(hold('a', block))", before=patch), b"")
+
+    def test_loop_renews_in_a_subinterpreter_that_allows_no_daemon_thread(self) -> None:
+        server = self.serve(grant)
+        program = f"import doubledutch\nurl = {server.url!r}\n{HOLDER}asyncio.run(hold('a', asyncio.sleep))"
+        text = f"from concurrent import interpreters\ninterpreter = interpreters.create()\ninterpreter.exec({program!r})\ninterpreter.close()"
+        self.assertRegex(run_script(server.url, text).stderr, b"^cannot start the renewal thread.*\n$")
+
+    @has("freezegun")
+    def test_lock_under_a_frozen_clock_does_not_stop_later_renewals(self) -> None:
+        text = """
+import freezegun
+async def lock_briefly():
+    async with dd.lock("frozen"):
+        pass
+with freezegun.freeze_time("2040-01-01"):
+    asyncio.run(lock_briefly())
+asyncio.run(hold("a", block))
+"""
+        self.assertEqual(self.run_holder(text), b"")
 
 
 if __name__ == "__main__":

@@ -1,0 +1,1 @@
+"""Renews the leases, sessions and task claims of a client. keeper.py shows the path of one renewal."""
