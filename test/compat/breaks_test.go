@@ -27,6 +27,11 @@ var deliberateBreaks = []deliberateBreak{
 		pattern: `^serve --max-sessions defaults to 1000000$`,
 		step:    "Teams with thousands of waiters or sessions",
 	},
+	{
+		test:    "TestPythonClientKeepsItsPublicAPI",
+		pattern: `^doubledutch\.\w+ is defined in doubledutch\.(acquiring|job|lease|model|options|protocol|scheduling|tasks)$`,
+		step:    "Applications that import from an inner module",
+	},
 }
 
 func TestEachBreakHasAnUpgradeStep(t *testing.T) {

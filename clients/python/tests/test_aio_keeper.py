@@ -17,7 +17,7 @@ from unittest import mock
 from doubledutch import LeaseLost, aio
 from doubledutch.aio import backup
 from doubledutch.keeper import thread as keeper_thread
-from doubledutch.wire import TransportFailure
+from doubledutch.transport.wire import TransportFailure
 
 from .common import TIMEOUT, FakeCase, eventually, fast_renewals, has, run_script
 from .fake import HANG, Action, FakeServer, Received, respond

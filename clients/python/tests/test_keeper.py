@@ -6,14 +6,14 @@ import unittest
 from collections.abc import Callable
 from typing import Any
 
-from doubledutch import protocol
+from doubledutch.call import protocol
+from doubledutch.call.flow import Send
 from doubledutch.errors import Problem
-from doubledutch.flow import Send
+from doubledutch.keeper.renewing import Renewal
 from doubledutch.keeper.sessions import SessionLock, SessionReview
-from doubledutch.releasing import UnconfirmedReleases
-from doubledutch.renewing import Renewal
-from doubledutch.validity import Validity
-from doubledutch.wire import Reply, Response, TransportFailure
+from doubledutch.keeper.validity import Validity
+from doubledutch.locks.releasing import UnconfirmedReleases
+from doubledutch.transport.wire import Reply, Response, TransportFailure
 
 from .sim import SimKeeper, World, problem, response, settings
 

@@ -2,8 +2,9 @@
 
 from unittest import mock
 
-from doubledutch import protocol, transport
-from doubledutch.wire import Endpoint, Request
+from doubledutch.call import protocol
+from doubledutch.transport import transport
+from doubledutch.transport.wire import Endpoint, Request
 
 from .common import TIMEOUT, FakeCase
 from .fake import DROP, respond

@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from doubledutch import Client, LeaseLost, aio, current_claim
-from doubledutch.held import Loss
+from doubledutch.locks.held import Loss
 
 from .common import TIMEOUT, FakeCase, has, run_script
 from .fake import Action, Received, respond

@@ -43,7 +43,7 @@ var optionTables = map[string]struct {
 			{"client/acquire.go", "", `func \(\w+ \*Client\) (Lock\w+)`},
 		},
 		"Python": {
-			{"clients/python/doubledutch/options.py", "class HoldOptions.*class LockOptions", pythonField},
+			{"clients/python/doubledutch/locks/options.py", "class HoldOptions.*class LockOptions", pythonField},
 			{"clients/python/doubledutch/client.py", "", `def (lock\w*)\(`},
 			{"clients/python/doubledutch/client.py", `def lock_any\(.*?\)`, `(\w+): int`},
 		},

@@ -14,13 +14,13 @@ import math
 import weakref
 from collections.abc import Callable
 
-from ..flow import MAX_SLEEP, Flow
-from ..interruptions import is_interruption
+from ..call.flow import MAX_SLEEP, Flow
+from ..call.runner import Runner as BlockingRunner
 from ..keeper.keeper import Keeper
+from ..keeper.renewing import Renewal
 from ..keeper.thread import keeper_of
-from ..renewing import Renewal
-from ..runner import Runner as BlockingRunner
-from ..safe_log import log
+from ..values.interruptions import is_interruption
+from ..values.safe_log import log
 
 BACKUP_AFTER = 1 / 2
 """The share of the TTL after which the backup renews a lease, as long as the thread works."""

@@ -21,11 +21,11 @@ to the leases, and leaves the rest of its outcome for the next step.
 import math
 from collections import deque
 
-from ..flow import MAX_SLEEP, CloseIdle, Flow, Settings, Spawn
-from ..outcomes import Outcome
-from ..renewing import Renewal
-from ..safe_log import log
+from ..call.flow import MAX_SLEEP, CloseIdle, Flow, Settings, Spawn
+from ..call.outcomes import Outcome
+from ..values.safe_log import log
 from .nodes import NodeChoice
+from .renewing import Renewal
 from .request import RenewRequest, split
 from .schedule import JOIN_SHARE, Schedule, usual_pause
 from .sessions import start_reviews

@@ -12,8 +12,8 @@ connection that works.
 
 import math
 
-from ..flow import Settings
-from ..transport import MAX_KEEPER_IDLE_TIME
+from ..call.flow import Settings
+from ..transport.transport import MAX_KEEPER_IDLE_TIME
 
 
 class NodeChoice:

@@ -4,9 +4,9 @@ import functools
 import threading
 from collections.abc import Callable
 
-from ..renewing import Renewal
-from ..runner import Runner, notify_in_thread, sockets_are_thread_bound
-from ..safe_log import log
+from ..call.runner import Runner, notify_in_thread, sockets_are_thread_bound
+from ..values.safe_log import log
+from .renewing import Renewal
 from .thread import keeper_of
 
 

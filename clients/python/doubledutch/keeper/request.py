@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
-from .. import protocol
-from ..flow import Flow, Settings, describe_attempt, leave_unready_node, send
-from ..outcomes import Outcome, classify
-from ..safe_log import log
-from ..wire import Endpoint, Response
+from ..call import protocol
+from ..call.flow import Flow, Settings, describe_attempt, leave_unready_node, send
+from ..call.outcomes import Outcome, classify
+from ..transport.wire import Endpoint, Response
+from ..values.safe_log import log
 from .schedule import Schedule
 
 MAX_BODY_SIZE = 32 << 10

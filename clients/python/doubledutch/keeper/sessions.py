@@ -5,13 +5,13 @@ from collections import Counter, deque
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from .. import protocol
+from ..call import protocol
+from ..call.flow import CallResult, Flow, Settings, Spawn
+from ..call.overlap import call_overlapping
 from ..errors import Problem, Unavailable
-from ..flow import CallResult, Flow, Settings, Spawn
-from ..overlap import call_overlapping
-from ..renewing import Renewal
-from ..safe_log import log
-from ..wire import Request
+from ..transport.wire import Request
+from ..values.safe_log import log
+from .renewing import Renewal
 from .schedule import Schedule
 
 MAX_REVIEWS = 8

@@ -8,12 +8,12 @@ import queue
 import threading
 import weakref
 
-from .. import tracing
-from ..flow import MAX_SLEEP
-from ..imported import if_imported
-from ..interruptions import start_thread
-from ..runner import Runner, notify_in_thread, sockets_are_thread_bound
-from ..safe_log import log
+from ..call.flow import MAX_SLEEP
+from ..call.runner import Runner, notify_in_thread, sockets_are_thread_bound
+from ..values import tracing
+from ..values.imported import if_imported
+from ..values.interruptions import start_thread
+from ..values.safe_log import log
 from .keeper import Keeper
 
 PAUSE_AFTER_ERROR = 0.1

@@ -1,0 +1,1 @@
+"""The attempts, failover and deadlines of one call."""

@@ -1,0 +1,1 @@
+"""Acquires, leases and sessions."""

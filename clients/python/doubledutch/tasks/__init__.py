@@ -1,0 +1,1 @@
+"""Task claims, `once` and jobs."""

@@ -1,0 +1,166 @@
+"""The scheduled jobs of the blocking client. scheduling.py describes the loop."""
+
+import contextlib
+import os
+import queue
+import sys
+import threading
+import time
+import weakref
+from collections.abc import Callable
+from typing import Any
+
+from ..call.runner import Runner
+from ..exit import signals
+from ..transport import hooks
+from ..values.interruptions import start_thread
+from . import job_checks, scheduling, tasks
+from .scheduling import Advice, BaseJob, JobSet, ScheduleOptions
+from .tasks import Done, TaskOptions
+
+_attempt_threads: weakref.WeakSet[threading.Thread] = weakref.WeakSet()
+"""The threads that run attempts. They are not daemons, so the interpreter's exit waits for them."""
+
+
+class Job(BaseJob):
+    """A job that `Client.schedule` has started. Leaving its `with` block stops it."""
+
+    def __init__(
+        self, runner: Runner, run_task: Callable[..., Done], jobs: JobSet[Job], name: str, function: Callable[[], object],
+        options: ScheduleOptions,
+    ) -> None:  # fmt: skip
+        job_checks.check_function(function, is_asyncio=False)
+        job_checks.check_process()
+        super().__init__(runner.settings, jobs, name, options)
+
+        self._runner = runner
+        self._run_task = run_task
+        self._function = function
+        self._attempt: threading.Thread | None = None
+
+        # Both are reentrant, because a signal handler may call `stop`.
+        self._starting = threading.RLock()  # held while an attempt is being started
+        self._wakeup: queue.SimpleQueue[None] = queue.SimpleQueue()
+
+    def stop(self) -> None:
+        """Starts no further attempt in this process, and waits for one that is running.
+
+        The job's own function may call it too. In a forked child, it does nothing.
+        """
+        self._stop(timeout=None)
+
+    def __enter__(self) -> Job:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self.stop()
+
+    def _start(self) -> None:
+        try:
+            advice = self._runner.run(self._register())
+            if advice is not None:
+                start_thread(threading.Thread(target=self._repeat, args=(advice,), name="doubledutch-schedule", daemon=True))
+        except BaseException:
+            self._is_stopped = True
+            raise
+
+    def _stop(self, timeout: float | None) -> None:
+        if self._pid != os.getpid():
+            return
+
+        with self._starting:
+            self._is_stopped = True
+        self._wakeup.put(None)
+
+        if self._attempt is not None and self._attempt is not threading.current_thread():
+            self._attempt.join(timeout)
+
+    def _end_with_test(self) -> None:
+        super()._end_with_test()
+        # Without its server, the attempt would retry its report and delay the exit for at least a whole TTL.
+        self._stop(hooks.CALLBACK_TIMEOUT)
+
+    def _is_ending(self) -> bool:
+        return super()._is_ending() or _is_exiting()  # the interpreter's exit waits for the attempt
+
+    def _has_attempt(self) -> bool:
+        return self._attempt is not None and self._attempt.is_alive()
+
+    def _repeat(self, advice: Advice) -> None:
+        while True:
+            if advice.claim_options is not None:
+                self._call_in_thread(advice.claim_options)
+
+            with contextlib.suppress(queue.Empty):
+                self._wakeup.get(timeout=self._seconds_until(advice))
+            if not self._is_active():
+                return
+
+            advice = self._runner.run(self._ask_again())
+
+    def _call_in_thread(self, options: TaskOptions) -> None:
+        """Runs an attempt in a new thread, so that it finds no stale connection in a thread-local variable."""
+        with self._starting:
+            if not self._is_active() or _is_exiting():
+                return
+
+            attempt = threading.Thread(target=self._call, args=(options,), name=f"job-{self.name}", daemon=False)
+            _attempt_threads.add(attempt)
+            try:
+                attempt.start()
+            except RuntimeError as error:  # the system has run out of threads for now
+                self._on_call_ended(error)
+                return
+            self._attempt = attempt
+
+        attempt.join()
+
+    def _call(self, options: TaskOptions) -> None:
+        try:
+            self._run_task(options, self._work, (), {})
+        except BaseException as error:
+            self._on_call_ended(error)
+        else:
+            self._on_call_ended(None)
+        finally:
+            _close_django_connections()
+
+    def _work(self) -> None:
+        self._on_claimed()
+        try:
+            tasks.check_awaited(self._function())
+        except SystemExit as ending:
+            if not scheduling.is_success(ending):
+                raise
+
+
+def run_forever(jobs: JobSet[Job]) -> None:
+    """Implements `Client.run_forever`."""
+    scheduling.require_active(jobs.all())
+
+    try:
+        with signals.on_sigterm(lambda: scheduling.mark_stopped(jobs.all())):
+            while jobs.active():
+                time.sleep(scheduling.STOP_POLL_INTERVAL)
+    finally:
+        # The interpreter's exit would wait for the attempts too, but their thread pools fail by then.
+        scheduling.mark_stopped(jobs.all())
+        for job in jobs.all():
+            job.stop()
+
+
+def _close_django_connections() -> None:
+    """Closes this thread's connections. The end of a thread does not return them to Django's pool."""
+    database: Any = sys.modules.get("django.db")
+    if database is not None:
+        with contextlib.suppress(Exception):  # Django may not be configured
+            database.connections.close_all()
+
+
+def _is_exiting() -> bool:
+    """Returns whether only attempts keep the process alive. Overlapping jobs could do so for ever."""
+    if threading.main_thread().is_alive():  # after a fork, it may be a daemon
+        return False
+
+    others = [thread for thread in threading.enumerate() if thread not in _attempt_threads]
+    return not any(thread.is_alive() and not thread.daemon for thread in others)
