@@ -1,4 +1,4 @@
-"""The scheduled jobs of the blocking client. scheduling.py describes the loop."""
+"""The jobs of the blocking client."""
 
 import contextlib
 import os
@@ -10,12 +10,14 @@ import weakref
 from collections.abc import Callable
 from typing import Any
 
+from ..call.flow import Settings
 from ..call.runner import Runner
 from ..exit import signals
 from ..transport import hooks
 from ..values.interruptions import start_thread
-from . import job_checks, scheduling, tasks
-from .scheduling import Advice, BaseJob, JobSet, ScheduleOptions
+from . import job_checks, lifecycle, scheduling, tasks
+from .lifecycle import BaseJob, JobSet
+from .scheduling import Advice, ScheduleOptions, Scheduling
 from .tasks import Done, TaskOptions
 
 _attempt_threads: weakref.WeakSet[threading.Thread] = weakref.WeakSet()
@@ -25,17 +27,9 @@ _attempt_threads: weakref.WeakSet[threading.Thread] = weakref.WeakSet()
 class Job(BaseJob):
     """A job that `Client.schedule` has started. Leaving its `with` block stops it."""
 
-    def __init__(
-        self, runner: Runner, run_task: Callable[..., Done], jobs: JobSet[Job], name: str, function: Callable[[], object],
-        options: ScheduleOptions,
-    ) -> None:  # fmt: skip
-        job_checks.check_function(function, is_asyncio=False)
+    def __init__(self, settings: Settings, jobs: JobSet[Job], name: str) -> None:
         job_checks.check_process()
-        super().__init__(runner.settings, jobs, name, options)
-
-        self._runner = runner
-        self._run_task = run_task
-        self._function = function
+        super().__init__(settings, jobs, name)
         self._attempt: threading.Thread | None = None
 
         # Both are reentrant, because a signal handler may call `stop`.
@@ -54,15 +48,6 @@ class Job(BaseJob):
 
     def __exit__(self, *error: object) -> None:
         self.stop()
-
-    def _start(self) -> None:
-        try:
-            advice = self._runner.run(self._register())
-            if advice is not None:
-                start_thread(threading.Thread(target=self._repeat, args=(advice,), name="doubledutch-schedule", daemon=True))
-        except BaseException:
-            self._is_stopped = True
-            raise
 
     def _stop(self, timeout: float | None) -> None:
         if self._pid != os.getpid():
@@ -86,6 +71,51 @@ class Job(BaseJob):
     def _has_attempt(self) -> bool:
         return self._attempt is not None and self._attempt.is_alive()
 
+    def _start_attempt(self, attempt: Callable[[], None]) -> threading.Thread | None:
+        """Runs an attempt in a new thread, so that it finds no stale connection in a thread-local variable.
+
+        Returns None if the job is ending. Raises RuntimeError if the system has run out of threads.
+        """
+
+        def run() -> None:
+            try:
+                attempt()
+            finally:
+                _close_django_connections()
+
+        with self._starting:
+            if self._is_ending():
+                return None
+
+            thread = threading.Thread(target=run, name=f"job-{self.name}", daemon=False)
+            _attempt_threads.add(thread)
+            thread.start()
+            self._attempt = thread
+            return thread
+
+
+class ScheduledJob(Scheduling, Job):
+    """The job of `Client.schedule`. scheduling.py describes the loop."""
+
+    def __init__(
+        self, runner: Runner, run_task: Callable[..., Done], jobs: JobSet[Job], name: str, function: Callable[[], object],
+        options: ScheduleOptions,
+    ) -> None:  # fmt: skip
+        job_checks.check_function(function, is_asyncio=False)
+        super().__init__(runner.settings, jobs, name, options)
+        self._runner = runner
+        self._run_task = run_task
+        self._function = function
+
+    def _start(self) -> None:
+        try:
+            advice = self._runner.run(self._register())
+            if advice is not None:
+                start_thread(threading.Thread(target=self._repeat, args=(advice,), name="doubledutch-schedule", daemon=True))
+        except BaseException:
+            self._is_stopped = True
+            raise
+
     def _repeat(self, advice: Advice) -> None:
         while True:
             if advice.claim_options is not None:
@@ -99,21 +129,14 @@ class Job(BaseJob):
             advice = self._runner.run(self._ask_again())
 
     def _call_in_thread(self, options: TaskOptions) -> None:
-        """Runs an attempt in a new thread, so that it finds no stale connection in a thread-local variable."""
-        with self._starting:
-            if not self._is_active() or _is_exiting():
-                return
+        try:
+            attempt = self._start_attempt(lambda: self._call(options))
+        except RuntimeError as error:
+            self._on_call_ended(error)
+            return
 
-            attempt = threading.Thread(target=self._call, args=(options,), name=f"job-{self.name}", daemon=False)
-            _attempt_threads.add(attempt)
-            try:
-                attempt.start()
-            except RuntimeError as error:  # the system has run out of threads for now
-                self._on_call_ended(error)
-                return
-            self._attempt = attempt
-
-        attempt.join()
+        if attempt is not None:
+            attempt.join()
 
     def _call(self, options: TaskOptions) -> None:
         try:
@@ -122,8 +145,6 @@ class Job(BaseJob):
             self._on_call_ended(error)
         else:
             self._on_call_ended(None)
-        finally:
-            _close_django_connections()
 
     def _work(self) -> None:
         self._on_claimed()
@@ -136,15 +157,15 @@ class Job(BaseJob):
 
 def run_forever(jobs: JobSet[Job]) -> None:
     """Implements `Client.run_forever`."""
-    scheduling.require_active(jobs.all())
+    lifecycle.require_active(jobs.all())
 
     try:
-        with signals.on_sigterm(lambda: scheduling.mark_stopped(jobs.all())):
+        with signals.on_sigterm(lambda: lifecycle.mark_stopped(jobs.all())):
             while jobs.active():
-                time.sleep(scheduling.STOP_POLL_INTERVAL)
+                time.sleep(lifecycle.STOP_POLL_INTERVAL)
     finally:
         # The interpreter's exit would wait for the attempts too, but their thread pools fail by then.
-        scheduling.mark_stopped(jobs.all())
+        lifecycle.mark_stopped(jobs.all())
         for job in jobs.all():
             job.stop()
 

@@ -5,13 +5,10 @@ The server holds every scheduling rule. Each replica of a job repeats three step
 1. Ask the server whether the job is due.
 2. If it is, call the function as `once` does, without waiting. Only one replica gets the claim.
 3. Sleep until the time at which the server wants to be asked again.
-
-A job has no caller to whom it could raise an error, so it logs its errors and continues.
 """
 
 import logging
 import math
-import os
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, fields, replace
 from datetime import tzinfo
@@ -20,20 +17,12 @@ from typing import Any, TypedDict
 from ..call import protocol
 from ..call.flow import Flow, Settings, WaitWindow, call
 from ..errors import NotDone, Refused, TaskBusy, TaskFailed, TaskUnknown, Unavailable
-from ..exit import signals
-from ..transport import hooks
 from ..values import values
 from ..values.safe_log import SafeLogger, log
 from . import tasks
 from .claim import HeldTask
+from .lifecycle import BaseJob, JobSet
 from .tasks import TaskOptions, TaskPolicy
-
-MAX_PAUSE_AFTER_ERROR = 5.0
-"""The longest pause after a failed request, in seconds."""
-REMINDER_INTERVAL = 3600.0
-"""How often a lasting problem is logged, in seconds."""
-STOP_POLL_INTERVAL = 0.1
-"""How soon `run_forever` notices that its jobs are stopped, in seconds."""
 
 description_log = SafeLogger("doubledutch.schedule")
 """Gets one line for each job. It is separate, so that an application can turn just that line on or off."""
@@ -68,112 +57,25 @@ class Advice:
     ask_at: float
 
 
-class ProblemLog:
-    """Logs a lasting problem when it starts, every REMINDER_INTERVAL, and when it ends."""
-
-    def __init__(self, subject: str) -> None:
-        self._subject = subject
-        self._logged_at: float | None = None
-
-    @property
-    def is_ongoing(self) -> bool:
-        return self._logged_at is not None
-
-    def report(self, error: BaseException, now: float) -> None:
-        logged_at = self._logged_at
-        if logged_at is None or now - logged_at >= REMINDER_INTERVAL:
-            self._logged_at = now
-            log.error("cannot schedule %s; still trying: %s", self._subject, error)
-
-    def resolve(self) -> None:
-        if self._logged_at is not None:
-            self._logged_at = None
-            log.warning("can schedule %s again", self._subject)
-
-    def forget(self) -> None:
-        self._logged_at = None
-
-
-class JobSet[JobT: BaseJob]:
-    """The jobs of one client. It has no mutex, which a fork could inherit in the locked state."""
-
-    def __init__(self) -> None:
-        self.outage = ProblemLog("jobs")
-        self._jobs: dict[JobT, None] = {}  # an ordered set
-
-    def add(self, job: JobT) -> None:
-        """Raises ValueError if an active job has the same name."""
-        for other in self._jobs.copy():
-            if not other._is_active() and not other._has_attempt():
-                self._jobs.pop(other, None)
-
-        if not self.active():  # no job would have noticed the end of an outage
-            self.outage.forget()
-
-        # Add before checking, so that exactly one of two concurrent callers succeeds.
-        self._jobs[job] = None
-        first = next((other for other in self.active() if other.name == job.name), job)
-        if first is not job:
-            raise ValueError(f"this client has already scheduled the job {job.name!r}: stop that job first, or use another name")
-
-    def all(self) -> list[JobT]:
-        """Returns the jobs, including stopped ones whose last attempt may still be running."""
-        return list(self._jobs.copy())
-
-    def active(self) -> list[JobT]:
-        return [job for job in self.all() if job._is_active()]
-
-
-class BaseJob:
-    """The requests and log messages of a job. A subclass adds the loop, and runs the attempts."""
-
-    name: str
-    """The name of the job's task."""
+class Scheduling(BaseJob):
+    """The requests and log messages of a scheduled job."""
 
     def __init__(self, settings: Settings, jobs: JobSet[Any], name: str, options: ScheduleOptions) -> None:
-        self.name = values.check_name(name)
-        self._settings = settings
-        self._jobs = jobs
+        super().__init__(settings, jobs, name)
         self._options = _task_options(name, options)
 
         acquisition = self._options.acquisition(settings, (), {})
         self._request = protocol.due(acquisition.target, acquisition.common)
 
-        self._pid = os.getpid()
-        self._problem = ProblemLog(f"job {name!r}")
         self._is_accepted = False
-        self._is_stopped = False
-        self._has_outlived_test = False
         self._claim: HeldTask | None = None  # set from the function's start until the call ends
-
-    def __repr__(self) -> str:
-        return f"<Job {self.name}{'' if self._is_active() else ' stopped'}>"
-
-    def _is_active(self) -> bool:
-        """Returns whether the job may still start an attempt in this process."""
-        return not self._is_stopped and self._pid == os.getpid() and not signals.is_terminating()
-
-    def _is_ending(self) -> bool:
-        """Returns whether something is waiting for the job's end, so that an attempt must not linger."""
-        return not self._is_active()
-
-    def _has_attempt(self) -> bool:
-        """Returns whether this process is claiming the task or running the function."""
-        raise NotImplementedError
-
-    def _end_with_test(self) -> None:
-        """Stops the job, because its test server is about to stop. Any thread may call it."""
-        self._is_stopped = True
-        self._has_outlived_test = True
 
     def _register(self) -> Flow[Advice | None]:
         """Adds the job to its client, and asks for the first time. Raises Refused, but not Unavailable.
 
         Returns None if the test helper does not let the job run.
         """
-        self._jobs.add(self)
-        if hooks.adopt_job is not None and not hooks.adopt_job(self):
-            self._is_stopped = True
+        if not self._join_client():
             return None
 
         if self._jobs.outage.is_ongoing:  # twenty jobs must not wait for twenty timeouts
@@ -220,13 +122,8 @@ class BaseJob:
         description_log.log(level, "job %r is scheduled. %s", self.name, response.get("description", ""))
 
     def _pause_after(self, error: Exception) -> Advice:
-        now = self._settings.clock()
-        if self._is_active():
-            problem = self._jobs.outage if isinstance(error, Unavailable) else self._problem
-            problem.report(error, now)
-
-        jitter = (1 + self._settings.random()) / 2
-        return Advice(None, now + MAX_PAUSE_AFTER_ERROR * jitter)
+        self._report_problem(error)
+        return Advice(None, self._end_of_pause())
 
     def _seconds_until(self, advice: Advice) -> float:
         return max(advice.ask_at - self._settings.clock(), 0.0)
@@ -259,18 +156,6 @@ class BaseJob:
 def is_success(ending: SystemExit) -> bool:
     """Returns whether the exit status is 0. A script's main function exits even if it succeeds."""
     return ending.code is None or ending.code == 0
-
-
-def require_active[JobT: BaseJob](jobs: list[JobT]) -> None:
-    """Raises RuntimeError if `run_forever` would have nothing to wait for."""
-    if not any(job._is_active() for job in jobs):
-        raise RuntimeError("run_forever needs a job of this client in this process: call schedule first, and after any fork")
-
-
-def mark_stopped[JobT: BaseJob](jobs: list[JobT]) -> None:
-    """Lets none of the jobs start another attempt. A signal handler may call it."""
-    for job in jobs:
-        job._is_stopped = True
 
 
 def _task_options(name: str, options: Mapping[str, Any]) -> TaskOptions:

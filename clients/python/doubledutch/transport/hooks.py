@@ -17,7 +17,7 @@ It may mark them as lost with `locks.held.Expiring._lose`.
 adopt_job: Callable[[Any], bool] | None = None
 """Receives each new scheduled job, and returns whether it may run.
 
-It ends the job with `tasks.scheduling.BaseJob._end_with_test`.
+It ends the job with `tasks.lifecycle.BaseJob._end_with_test`.
 """
 
 CALLBACK_TIMEOUT = 5.0
