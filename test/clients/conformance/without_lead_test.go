@@ -11,9 +11,6 @@ import (
 var withoutLead = []string{
 	"java",
 
-	"python-asyncio",
-	"python-threads",
-
 	"typescript",
 }
 

@@ -21,6 +21,7 @@ from ..call import protocol
 from ..call.cluster_check import check_cluster
 from ..call.flow import CLEANUP_TIMEOUT, CallResult, Flow, Settings, WaitWindow, call, notify, sleep_until
 from ..call.protocol import Target
+from ..call.runner import Stopped
 from ..errors import Deadlock, Held, LeaseLost, Problem, Refused, Unavailable, Unknown
 from ..keeper.validity import Validity
 from ..transport.wire import Lane, Request
@@ -73,6 +74,7 @@ class Acquisition:
     unconfirmed: UnconfirmedReleases | None = None  # set for a lock in a session
     retry_timeout: float | None = None
     is_campaign: bool = False
+    is_stopped: Callable[[], bool] = lambda: False  # whether its election's job has been stopped
     allow_in_transaction: bool = False
     release_on_interrupt: bool | None = None  # None uses the client's setting
     max_hold: float | None = None
@@ -96,7 +98,16 @@ class Acquisition:
         """Sends one of its requests. Once the server has accepted it, it retries as a holder does."""
         ttl = self.ttl if self.established else 0.0
         retry_timeout = self.retry_timeout or settings.established_timeout(ttl)
-        return call(settings, request, retry_timeout, settings.try_timeout, poll=poll, window=window, auth_retry_timeout=ttl)
+        return call(
+            settings,
+            request,
+            retry_timeout,
+            settings.try_timeout,
+            poll=poll,
+            window=window,
+            auth_retry_timeout=ttl,
+            must_end=self.is_stopped,
+        )
 
     def lane(self, settings: Settings) -> Lane:
         """Returns the lane of its next poll. A short wait must not be used up behind long ones."""
@@ -137,7 +148,8 @@ def acquire(settings: Settings, acquisition: Acquisition) -> Flow[AcquireResult]
     """Waits until the lock is granted or, for a task, until it is claimed or finished.
 
     Raises Held, Deadlock, Refused, Unavailable or Unknown, and LeaseLost if the lock's session has
-    ended. Raises RuntimeError inside a Django transaction, before any request.
+    ended. Raises RuntimeError inside a Django transaction, before any request, and Stopped once
+    the job that campaigns has been stopped.
     """
     if not (acquisition.allow_in_transaction or acquisition.is_campaign or acquisition.is_job):
         reject_in_transaction(acquisition.target)
@@ -149,6 +161,8 @@ def acquire(settings: Settings, acquisition: Acquisition) -> Flow[AcquireResult]
     keys, acquisition.established, acquisition.expired_grants = 1, False, 0
     while True:
         acquisition.check_session()
+        if acquisition.is_stopped():
+            raise Stopped
         left, poll = max(until - settings.clock(), 0.0), min(acquisition.ttl / 3, poll_length, MAX_POLL)
         poll_length = min(2 * poll_length, MAX_POLL)
         acquired = yield from _poll(settings, acquisition, -1.0 if left == math.inf else left, poll, window)

@@ -43,6 +43,7 @@ class Expiring(Resource):
 
     _hint = ""  # appended to the error for use after release
     _confirmed = True  # false if no server confirmed the release
+    _has_logged_loss = False
 
     def __init__(self, runner: Any, what: str, validity: Validity) -> None:
         self._runner = runner
@@ -109,7 +110,9 @@ class Expiring(Resource):
         return self._validity.why_lost() or (self._broken.why if self._broken else "")
 
     def _log_loss(self) -> None:
-        log.warning("%s", self._loss())
+        if not self._has_logged_loss:
+            self._has_logged_loss = True
+            log.warning("%s", self._loss())
 
     def _break(self, loss: Loss) -> None:
         """Marks a lock in a session as lost, and reports that. Any thread may call it."""

@@ -1,7 +1,6 @@
 """The jobs of the blocking client."""
 
 import contextlib
-import os
 import queue
 import sys
 import threading
@@ -25,7 +24,7 @@ _attempt_threads: weakref.WeakSet[threading.Thread] = weakref.WeakSet()
 
 
 class Job(BaseJob):
-    """A job that `Client.schedule` has started. Leaving its `with` block stops it."""
+    """A job that `Client.schedule` or `Client.lead` has started. Leaving its `with` block stops it."""
 
     def __init__(self, settings: Settings, jobs: JobSet[Job], name: str) -> None:
         job_checks.check_process()
@@ -39,6 +38,9 @@ class Job(BaseJob):
     def stop(self) -> None:
         """Starts no further attempt in this process, and waits for one that is running.
 
+        The function of `lead` gets its stop signal, and the job resigns when it has returned. A
+        standby leaves the queue.
+
         The job's own function may call it too. In a forked child, it does nothing.
         """
         self._stop(timeout=None)
@@ -50,15 +52,19 @@ class Job(BaseJob):
         self.stop()
 
     def _stop(self, timeout: float | None) -> None:
-        if self._pid != os.getpid():
+        if not self._is_in_own_process():
             return
 
         with self._starting:
             self._is_stopped = True
         self._wakeup.put(None)
+        self._leave_queue()
 
         if self._attempt is not None and self._attempt is not threading.current_thread():
             self._attempt.join(timeout)
+
+    def _leave_queue(self) -> None:
+        """Called once the job is stopped. Only the candidate of an election waits in a queue."""
 
     def _end_with_test(self) -> None:
         super()._end_with_test()

@@ -1,4 +1,4 @@
-"""Rejects a job that could not work, at the call of `schedule` rather than at its scheduled time."""
+"""Rejects a job that could not work, when it is started rather than when its function is first called."""
 
 import functools
 import inspect
@@ -15,32 +15,51 @@ from .tasks import ONCE_MARK
 
 def check_function(function: object, is_asyncio: bool) -> None:
     """Raises TypeError unless the client can run `function` by calling it without arguments."""
-    if not callable(function):
-        raise TypeError(f"schedule needs a function, got {type(function).__name__}: pass the function without calling it")
-    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-        raise TypeError("schedule cannot run a generator function: pass a function that iterates over it")
-
-    is_coroutine_function = inspect.iscoroutinefunction(function)
-    if is_coroutine_function and not is_asyncio:
-        raise TypeError("this client cannot schedule a coroutine function: use doubledutch.aio.Client")
-    if is_asyncio and not is_coroutine_function:
-        raise TypeError("doubledutch.aio.Client can schedule only coroutine functions: define the function with async def")
+    _check_kind("schedule", function, is_asyncio)
 
     inner = function.func if isinstance(function, functools.partial) else function
     if getattr(inner, ONCE_MARK, False) is True:  # a mock has every attribute
         raise TypeError("schedule claims the task itself: remove the decorator once from the function")
 
+    if why := _why_not_callable_with(function):
+        raise TypeError(f"schedule calls the function without arguments ({why}): bind them with functools.partial")
+
+
+def check_leader(function: object, is_asyncio: bool) -> None:
+    """Raises TypeError unless the client can run `function` by calling it with a lease and a stop signal."""
+    _check_kind("lead", function, is_asyncio)
+
+    if why := _why_not_callable_with(function, "lease", "stop"):
+        raise TypeError(f"lead calls function(lease, stop), which must return once the event stop is set ({why})")
+
+
+def _check_kind(call: str, function: object, is_asyncio: bool) -> None:
+    if not callable(function):
+        raise TypeError(f"{call} needs a function, got {type(function).__name__}: pass the function without calling it")
+    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+        raise TypeError(f"{call} cannot run a generator function: pass a function that iterates over it")
+
+    is_coroutine_function = inspect.iscoroutinefunction(function)
+    if is_coroutine_function and not is_asyncio:
+        raise TypeError(f"this client's {call} cannot run a coroutine function: use doubledutch.aio.Client")
+    if is_asyncio and not is_coroutine_function:
+        raise TypeError(f"doubledutch.aio.Client's {call} runs only coroutine functions: define the function with async def")
+
+
+def _why_not_callable_with(function: Any, *args: object) -> str:
+    """Returns why the function's signature does not accept these arguments, or "" if it does or is unknown."""
     try:
         # A decorator may supply the arguments of the function that it wraps. An annotation may use a name
         # that exists only for type checkers.
         signature = inspect.signature(function, follow_wrapped=False, annotation_format=Format.FORWARDREF)
     except TypeError, ValueError:  # some built-in functions have no signature
-        return
+        return ""
 
     try:
-        signature.bind()
+        signature.bind(*args)
     except TypeError as error:
-        raise TypeError(f"schedule calls the function without arguments ({error}): bind them with functools.partial") from None
+        return str(error)
+    return ""
 
 
 def check_process() -> None:
@@ -53,7 +72,7 @@ def check_process() -> None:
         _warn_of_import()
 
     if _is_gunicorn_master():
-        raise RuntimeError("a job cannot run in gunicorn's master process: call schedule in the hook post_worker_init")
+        raise RuntimeError("a job cannot run in gunicorn's master process: start it in the hook post_worker_init")
 
     uwsgi: Any = sys.modules.get("uwsgi")
     if not hasattr(uwsgi, "masterpid"):
@@ -81,9 +100,9 @@ def _is_importing_main() -> bool:
 def _warn_of_import() -> None:
     """Logs once. An exception would be no better: `multiprocessing.Pool` would replace its workers without end."""
     log.warning(
-        "schedule was called while a child process of multiprocessing imported the program, so that process runs the "
-        "job too, and run_forever would block it; in a web application, call schedule in a start-up hook; in a script, "
-        'call both under `if __name__ == "__main__":`'
+        "a job was started while a child process of multiprocessing imported the program, so that process runs the "
+        "job too, and run_forever would block it; in a web application, start it in a start-up hook; in a script, "
+        'start it and call run_forever under `if __name__ == "__main__":`'
     )
 
 

@@ -36,12 +36,12 @@ class ProblemLog:
         logged_at = self._logged_at
         if logged_at is None or now - logged_at >= REMINDER_INTERVAL:
             self._logged_at = now
-            log.error("cannot schedule %s; still trying: %s", self._subject, error)
+            log.error("cannot run %s; still trying: %s", self._subject, error)
 
     def resolve(self) -> None:
         if self._logged_at is not None:
             self._logged_at = None
-            log.warning("can schedule %s again", self._subject)
+            log.warning("can run %s again", self._subject)
 
     def forget(self) -> None:
         self._logged_at = None
@@ -67,7 +67,7 @@ class JobSet[JobT: BaseJob]:
         self._jobs[job] = None
         first = next((other for other in self.active() if other.name == job.name), job)
         if first is not job:
-            raise ValueError(f"this client has already scheduled the job {job.name!r}: stop that job first, or use another name")
+            raise ValueError(f"this client is already running the job {job.name!r}: stop that job first, or use another name")
 
     def all(self) -> list[JobT]:
         """Returns the jobs, including stopped ones whose last attempt may still be running."""
@@ -81,7 +81,7 @@ class BaseJob:
     """A job that runs in the background. A subclass adds the loop, and runs the attempts."""
 
     name: str
-    """The name of the job's task."""
+    """The name of the job's task or election."""
 
     def __init__(self, settings: Settings, jobs: JobSet[Any], name: str) -> None:
         self.name = values.check_name(name)
@@ -97,14 +97,17 @@ class BaseJob:
 
     def _is_active(self) -> bool:
         """Returns whether the job may still start an attempt in this process."""
-        return not self._is_stopped and self._pid == os.getpid() and not signals.is_terminating()
+        return not self._is_stopped and self._is_in_own_process() and not signals.is_terminating()
+
+    def _is_in_own_process(self) -> bool:
+        return self._pid == os.getpid()
 
     def _is_ending(self) -> bool:
         """Returns whether something is waiting for the job's end, so that an attempt must not linger."""
         return not self._is_active()
 
     def _has_attempt(self) -> bool:
-        """Returns whether this process is claiming the task or running the function."""
+        """Returns whether this process is running the function, or is claiming its task."""
         raise NotImplementedError
 
     def _end_with_test(self) -> None:
@@ -135,7 +138,9 @@ class BaseJob:
 def require_active[JobT: BaseJob](jobs: list[JobT]) -> None:
     """Raises RuntimeError if `run_forever` would have nothing to wait for."""
     if not any(job._is_active() for job in jobs):
-        raise RuntimeError("run_forever needs a job of this client in this process: call schedule first, and after any fork")
+        raise RuntimeError(
+            "run_forever needs a job of this client in this process: call schedule or lead first, and after any fork"
+        )
 
 
 def mark_stopped[JobT: BaseJob](jobs: list[JobT]) -> None:

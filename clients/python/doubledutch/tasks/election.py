@@ -1,0 +1,139 @@
+"""The job of the blocking client's `lead`. leading.py describes the loop.
+
+The job's own thread is a daemon, so a standby does not delay an exit. It campaigns, and during a term
+it watches for reasons to stop. The function runs in an attempt's thread, for which an exit waits.
+"""
+
+import contextlib
+import math
+import queue
+import threading
+from collections.abc import Callable
+
+from ..call.runner import Runner
+from ..errors import DoubleDutchError, Refused
+from ..locks.acquiring import Acquisition, abandon_acquire
+from ..locks.lease import Lease
+from ..locks.options import LockOptions
+from ..values import tracing
+from ..values.interruptions import start_thread
+from . import job_checks
+from .job import Job
+from .leading import Candidacy, Term
+from .lifecycle import STOP_POLL_INTERVAL, JobSet
+from .tasks import check_awaited
+
+
+class ElectionJob(Candidacy, Job):
+    """Campaigns, and calls the function in each term that it wins."""
+
+    def __init__(
+        self, runner: Runner, acquire: Callable[[Acquisition], Lease], jobs: JobSet[Job], name: str,
+        function: Callable[[Lease, threading.Event], object], options: LockOptions,
+    ) -> None:  # fmt: skip
+        job_checks.check_leader(function, is_asyncio=False)
+        super().__init__(runner.settings, jobs, name, options)
+        self._acquisition.on_lost = lambda _: self._wakeup.put(None)
+        self._runner = runner
+        self._acquire = acquire
+        self._function = function
+        self._campaign: Acquisition | None = None  # set until it has failed, or its term has started
+
+        self._first_result: queue.SimpleQueue[Refused | None] = queue.SimpleQueue()
+        self._has_returned: queue.SimpleQueue[None] = queue.SimpleQueue()  # gets one item as `lead` returns
+
+    def _start(self) -> None:
+        """Waits for the first campaign. In the caller's thread, that campaign would install a signal handler."""
+        try:
+            if not self._join_client():
+                return
+
+            waits = not self._jobs.outage.is_ongoing  # twenty jobs must not wait for twenty timeouts
+            start_thread(threading.Thread(target=self._repeat, args=(waits,), name="doubledutch-election", daemon=True))
+            if waits and (rejection := self._first_result.get()):
+                raise rejection
+        except BaseException:
+            self._is_stopped = True
+            raise
+        finally:
+            self._has_returned.put(None)
+
+    def _leave_queue(self) -> None:
+        """The release also ends the standby's long poll. No term can start any more, so it cannot end one."""
+        campaign = self._campaign
+        if campaign is not None and campaign.pending:
+            self._runner.run(abandon_acquire(self._settings, campaign))
+
+    def _repeat(self, is_first: bool) -> None:
+        tracing.detach()
+        while True:
+            self._sleep_until(self._campaign_and_serve(is_first))
+            is_first = False
+            if self._is_ending():
+                return
+
+    def _campaign_and_serve(self, is_first: bool) -> float:
+        """Returns the clock time for the next campaign."""
+        rejection = None
+        try:
+            self._campaign = self._new_campaign(is_first)
+            lease = self._acquire(self._campaign)
+        except Exception as error:
+            self._campaign = None
+            try:
+                return self._on_failed_campaign(error, is_first)
+            except Refused as refused:
+                self._is_stopped = True
+                rejection = refused
+                return -math.inf
+        finally:
+            if is_first:
+                self._first_result.put(rejection)
+                self._has_returned.get()
+
+        self._on_response()
+        self._serve_term(lease)
+        return self._end_of_pause()
+
+    def _serve_term(self, lease: Lease) -> None:
+        """Returns once the function has ended, and the job has resigned."""
+        stop = threading.Event()
+        term = Term(self._settings, lease, stop)
+        attempt = None
+        try:
+            with self._starting:  # `stop` finds either a campaign to abandon or an attempt to wait for
+                attempt = self._start_attempt(lambda: self._call(term, lease, stop))
+                if attempt is not None:
+                    self._campaign = None
+        except RuntimeError as error:  # the system has run out of threads for now
+            self._report_problem(error)
+
+        if attempt is None:
+            with contextlib.suppress(DoubleDutchError):  # `stop` may have released it first
+                lease.release()
+            self._campaign = None
+            return
+
+        while not term.is_over and attempt.is_alive():
+            self._wait_for_wakeup(STOP_POLL_INTERVAL)
+            term.watch(self._is_ending())
+        attempt.join()
+
+    def _call(self, term: Term, lease: Lease, stop: threading.Event) -> None:
+        # The term logs the function's exception. It must still pass through the lease's block, which decides how to release.
+        with contextlib.suppress(BaseException), lease:
+            try:
+                check_awaited(self._function(lease, stop))
+            except BaseException as error:
+                term.end(error, self._is_ending())
+                raise
+            term.end(None, self._is_ending())
+        term.log_loss()
+
+    def _sleep_until(self, moment: float) -> None:
+        while self._is_active() and (left := moment - self._settings.clock()) > 0:
+            self._wait_for_wakeup(left)
+
+    def _wait_for_wakeup(self, timeout: float) -> None:
+        with contextlib.suppress(queue.Empty):
+            self._wakeup.get(timeout=timeout)

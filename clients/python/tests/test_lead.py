@@ -1,0 +1,362 @@
+"""Tests what is particular to `lead` in Python. The conformance suite has the rules that all libraries share."""
+
+import asyncio
+import logging
+import logging.handlers
+import queue
+import signal
+import sys
+import textwrap
+import threading
+from collections.abc import Awaitable, Callable
+from typing import Any
+from unittest import mock
+
+from doubledutch import Client, Lease, LeaseLost, aio
+from doubledutch.errors import Problem
+from doubledutch.locks.held import Loss
+from doubledutch.tasks import lifecycle
+
+from .cases import Background
+from .common import TIMEOUT, FakeCase, eventually, run_script
+from .fake import Action, Received, lock_server, respond
+from .test_aio_keeper import until
+
+TTL = 600
+BROKEN = Loss.of(Problem(409, "broken", "Broken", "An operator has broken it."))
+
+
+class LeadCase(FakeCase):
+    """The server elects every candidate, unless the test replaces its `act`."""
+
+    def setUp(self) -> None:
+        self.server = self.serve(lock_server)
+        self.log = logging.handlers.BufferingHandler(sys.maxsize)
+        logging.getLogger("doubledutch").addHandler(self.log)
+        self.addCleanup(logging.getLogger("doubledutch").removeHandler, self.log)
+        self.enterContext(mock.patch.object(lifecycle, "MAX_PAUSE_AFTER_ERROR", 0.005))
+
+    def logged(self) -> list[str]:
+        return [record.getMessage() for record in self.log.buffer if "'leader'" in record.getMessage()]
+
+    def releases(self) -> list[Received]:
+        return [received for received in self.server.received if received.method == "DELETE"]
+
+    def queue_until_released(self, reply: Action | None = None) -> None:
+        """Makes another client the leader. A long poll ends only after a release, with "cancelled" or else with `reply`."""
+
+        def act(received: Received) -> Action:
+            if received.method == "DELETE":
+                return lock_server(received)
+            if "wait" not in received.body:
+                return respond(409, {"code": "held"})
+            eventually("the standby leaves the queue", self.releases)
+            return reply or respond(409, {"code": "cancelled"})
+
+        self.server.act = act
+
+    def is_polling(self) -> bool:
+        return any("wait" in received.body for received in self.server.received)
+
+
+class ThreadsTest(LeadCase):
+    def setUp(self) -> None:
+        super().setUp()
+        self.dd = self.enterContext(Client(self.server.url, try_timeout=TIMEOUT))
+
+    def await_end_of_job(self) -> None:
+        eventually(
+            "the job's thread ends", lambda: all(thread.name != "doubledutch-election" for thread in threading.enumerate())
+        )
+
+    def test_unsuitable_functions_are_rejected_before_any_request(self) -> None:
+        async def coroutine(lease: object, stop: object) -> None:
+            pass
+
+        cases: list[tuple[Any, str]] = [
+            (lambda: None, r"function\(lease, stop\)"),
+            (lambda lease: None, r"function\(lease, stop\)"),
+            (None, "without calling it"),
+            (coroutine, "use doubledutch.aio.Client"),
+        ]
+        for function, message in cases:
+            with self.subTest(message), self.assertRaisesRegex(TypeError, message):
+                self.dd.lead("leader", function)
+        self.assertEqual(self.server.received, [])
+
+    def test_stop_wakes_a_standbys_long_poll(self) -> None:
+        self.queue_until_released()
+        with self.dd.lead("leader", lambda lease, stop: None, ttl=TTL):
+            eventually("it is queued", self.is_polling)
+
+        self.assertEqual(self.releases()[0].headers["lock-key"], self.server.received[1].body["key"])
+        self.await_end_of_job()
+        self.assertEqual((self.server.paths().count("POST /v1/locks/leader"), self.logged()), (2, []))
+
+    def test_grant_that_races_with_the_stop_is_released_without_a_call(self) -> None:
+        self.queue_until_released(respond(200, {"token": 1, "ttl": TTL, "expires_in": TTL}))
+        function = mock.Mock()
+        with self.dd.lead("leader", function, ttl=TTL):
+            eventually("it is queued", self.is_polling)
+
+        self.await_end_of_job()
+        function.assert_not_called()
+        self.assertEqual(self.server.paths()[-1], "DELETE /v1/locks/leader")
+
+    def test_sys_exit_ends_only_the_term_and_sets_its_stop_signal(self) -> None:
+        stops: queue.SimpleQueue[threading.Event] = queue.SimpleQueue()
+
+        def work(lease: Lease, stop: threading.Event) -> None:
+            stops.put(stop)
+            if not self.releases():
+                sys.exit(3)
+            stop.wait(TIMEOUT)
+
+        with self.dd.lead("leader", work, ttl=TTL):
+            first, second = stops.get(timeout=TIMEOUT), stops.get(timeout=TIMEOUT)
+            self.assertEqual((first.is_set(), second.is_set()), (True, False))
+        self.assertEqual(self.logged(), ["the leader of election 'leader' has failed, and resigns: SystemExit(3)"])
+
+    def test_function_may_stop_its_own_job(self) -> None:
+        jobs: queue.SimpleQueue[Any] = queue.SimpleQueue()
+
+        def work(lease: Lease, stop: threading.Event) -> None:
+            jobs.get(timeout=TIMEOUT).stop()
+            stop.wait(TIMEOUT)
+
+        jobs.put(self.dd.lead("leader", work, ttl=TTL))
+        self.await_end_of_job()
+        self.assertEqual((self.server.paths(), self.logged()), (["POST /v1/locks/leader", "DELETE /v1/locks/leader"], []))
+
+    def test_loss_is_logged_once_although_the_function_sees_it_before_the_keeper(self) -> None:
+        def work(lease: Lease, stop: threading.Event) -> None:
+            if self.releases():
+                stop.wait(TIMEOUT)
+            else:
+                lease._validity.lose(*BROKEN)
+                lease.check()
+
+        with self.dd.lead("leader", work, ttl=TTL):
+            eventually("it campaigns again", lambda: len(self.server.received) > 2)
+        self.assertEqual(self.logged(), ["the lock 'leader' is lost: An operator has broken it. (broken)"])
+
+    def test_loss_of_another_lease_is_a_failure(self) -> None:
+        def work(lease: Lease, stop: threading.Event) -> None:
+            raise LeaseLost("another lock is lost")
+
+        with self.dd.lead("leader", work, ttl=TTL):
+            self.assertIn("has failed", eventually("it is logged", self.logged)[0])
+
+    def test_stop_in_another_thread_waits_for_the_resignation(self) -> None:
+        was_told = threading.Event()
+        may_return = threading.Event()
+        has_begun = threading.Event()
+
+        def work(lease: Lease, stop: threading.Event) -> None:
+            has_begun.set()
+            stop.wait(TIMEOUT)
+            was_told.set()
+            may_return.wait(TIMEOUT)
+
+        job = self.dd.lead("leader", work, ttl=TTL)
+        self.assertTrue(has_begun.wait(TIMEOUT))
+        stopping = Background(job.stop)
+        self.assertTrue(was_told.wait(TIMEOUT))
+        self.assertEqual(self.releases(), [])
+
+        may_return.set()
+        stopping.result()
+        self.assertEqual(len(self.releases()), 1)
+
+
+class AsyncioTest(LeadCase):
+    def run_with_client(self, main: Callable[[aio.Client], Awaitable[None]]) -> None:
+        async def run() -> None:
+            async with asyncio.timeout(TIMEOUT), aio.Client(self.server.url, try_timeout=TIMEOUT) as dd:
+                await main(dd)
+
+        asyncio.run(run())
+
+    def test_unsuitable_functions_are_rejected(self) -> None:
+        async def without_stop(lease: aio.Lease) -> None:
+            pass
+
+        async def main(dd: Any) -> None:
+            for function, message in ((without_stop, r"function\(lease, stop\)"), (lambda lease, stop: None, "async def")):
+                with self.assertRaisesRegex(TypeError, message):
+                    await dd.lead("leader", function)
+
+        self.run_with_client(main)
+
+    def test_function_starts_after_lead_has_returned_and_not_after_a_stop(self) -> None:
+        function = mock.AsyncMock()
+
+        async def main(dd: aio.Client) -> None:
+            async with await dd.lead("leader", function, ttl=TTL):
+                pass
+
+        self.run_with_client(main)
+        function.assert_not_called()
+        self.assertEqual(self.server.paths(), ["POST /v1/locks/leader", "DELETE /v1/locks/leader"])
+
+    def test_stray_cancellation_ends_only_the_term(self) -> None:
+        tasks: list[object] = []
+
+        async def work(lease: aio.Lease, stop: asyncio.Event) -> None:
+            tasks.append(asyncio.current_task())
+            if len(tasks) == 1:
+                raise asyncio.CancelledError
+            await stop.wait()
+
+        async def main(dd: aio.Client) -> None:
+            async with await dd.lead("leader", work, ttl=TTL):
+                await until(lambda: len(tasks) == 2)
+
+        self.run_with_client(main)
+        self.assertIsNot(tasks[0], tasks[1])
+        self.assertEqual(self.logged(), ["the leader of election 'leader' has failed, and resigns: CancelledError()"])
+
+    def test_loss_sets_the_stop_signal_and_then_cancels_the_function(self) -> None:
+        was_stop_set: list[bool] = []
+
+        async def work(lease: aio.Lease, stop: asyncio.Event) -> None:
+            if was_stop_set:
+                await stop.wait()
+                return
+
+            asyncio.get_running_loop().call_soon(lease._lose, BROKEN)
+            try:
+                await asyncio.Event().wait()
+            finally:
+                was_stop_set.append(stop.is_set())
+
+        async def main(dd: aio.Client) -> None:
+            async with await dd.lead("leader", work, ttl=TTL):
+                await until(lambda: len(self.server.received) > 2)
+
+        self.run_with_client(main)
+        self.assertEqual(
+            (was_stop_set, self.logged()), ([True], ["the lock 'leader' is lost: An operator has broken it. (broken)"])
+        )
+
+    def test_cancelled_stop_cancels_a_function_that_ignores_the_signal(self) -> None:
+        steps: list[str] = []
+
+        async def work(lease: aio.Lease, stop: asyncio.Event) -> None:
+            steps.append("begin")
+            await stop.wait()
+            steps.append("stop")
+            try:
+                await asyncio.Event().wait()
+            finally:
+                steps.append("cancelled")
+
+        async def main(dd: aio.Client) -> None:
+            job = await dd.lead("leader", work, ttl=TTL)
+            await until(lambda: steps)
+            stopping = asyncio.create_task(job.stop())
+            await until(lambda: "stop" in steps)
+            stopping.cancel()
+            await asyncio.wait([stopping])
+            self.assertEqual((steps, len(self.releases())), (["begin", "stop", "cancelled"], 1))
+
+        self.run_with_client(main)
+        self.assertEqual(self.logged(), [])
+
+    def test_cancelled_lead_leaves_no_job_behind(self) -> None:
+        self.server.act = lambda received: eventually("it gives up", self.releases) and lock_server(received)
+        function = mock.AsyncMock()
+
+        async def main(dd: aio.Client) -> None:
+            starting = asyncio.create_task(dd.lead("leader", function, ttl=TTL))
+            await until(lambda: self.server.received)
+            starting.cancel()
+            await until(lambda: self.releases() and not dd._runner._background)
+            self.assertEqual(dd._jobs.active(), [])
+
+        self.run_with_client(main)
+        function.assert_not_called()
+
+
+class ProcessTest(LeadCase):
+    def output_of(self, script: str, exit_code: int = 0) -> str:
+        imports = "import asyncio, doubledutch.aio, signal, threading, time\n"
+        done = run_script(self.server.url, f"{imports}url = {self.server.url!r}\n{textwrap.dedent(script)}", exit_code)
+        return done.stdout.decode()
+
+    def test_exit_gives_the_stop_signal_and_waits_for_the_resignation(self) -> None:
+        output = self.output_of("""
+            has_begun = threading.Event()
+
+            def work(lease, stop):
+                has_begun.set()
+                stop.wait()
+                print("stopped")
+
+            dd.lead("leader", work, ttl=600)
+            has_begun.wait()
+            print(signal.getsignal(signal.SIGTERM) == signal.SIG_DFL)
+        """)
+        self.assertEqual((output, self.server.paths()), ("True\nstopped\n", ["POST /v1/locks/leader", "DELETE /v1/locks/leader"]))
+
+    def test_standby_does_not_delay_the_exit_and_leaves_the_queue(self) -> None:
+        self.queue_until_released()
+        self.output_of("""
+            job = dd.lead("leader", lambda lease, stop: None, ttl=600)
+            while not (job._campaign and job._campaign.wait is None and job._campaign.pending):
+                time.sleep(0.01)
+        """)
+        self.assertEqual(self.releases()[0].path, "/v1/holds")
+
+    def test_run_forever_resigns_after_the_function_at_sigterm(self) -> None:
+        scripts = {
+            "threads": """
+                def work(lease, stop):
+                    while signal.getsignal(signal.SIGTERM) == signal.SIG_DFL:
+                        time.sleep(0.01)
+                    os.kill(os.getpid(), signal.SIGTERM)
+                    stop.wait()
+                    lease.check()
+                    print("stopped")
+
+                dd.lead("leader", work, ttl=600)
+                dd.run_forever()
+            """,
+            "asyncio": """
+                async def work(lease, stop):
+                    os.kill(os.getpid(), signal.SIGTERM)
+                    await stop.wait()
+                    await asyncio.sleep(0.01)
+                    lease.check()
+                    print("stopped")
+
+                async def main():
+                    dd = doubledutch.aio.Client(url)
+                    await dd.lead("leader", work, ttl=600)
+                    await dd.run_forever()
+
+                asyncio.run(main())
+            """,
+        }
+        for releases, (kind, script) in enumerate(scripts.items(), 1):
+            with self.subTest(kind):
+                self.assertEqual((self.output_of(script), len(self.releases())), ("stopped\n", releases))
+
+    def test_unhandled_signal_gives_the_stop_signal_to_a_function_that_waits_for_its_task(self) -> None:
+        script = """
+            async def work(lease, stop):
+                helper = asyncio.create_task(stop.wait())
+                os.kill(os.getpid(), signal.SIGTERM)
+                try:
+                    await asyncio.shield(helper)
+                finally:
+                    await helper
+
+            async def main():
+                await doubledutch.aio.Client(url).lead("leader", work, ttl=600)
+                await asyncio.Event().wait()
+
+            asyncio.run(main())
+        """
+        self.output_of(script, exit_code=-signal.SIGTERM)
+        self.assertEqual(self.releases(), [])
