@@ -163,8 +163,8 @@ class ScheduleTest(KeeperCase):
         self.world.run(40)
         self.assertIn("unauthorized", renewal.validity.why_lost())
 
-    def test_request_stays_open_for_its_longest_lease_and_for_one_to_five_try_timeouts(self) -> None:
-        for ttls, open_for in (([30], 15), ([1.5], 3), ([9, 10], 6.9)):
+    def test_request_stays_open_for_its_longest_lease_and_for_at_least_one_try_timeout(self) -> None:
+        for ttls, open_for in (([30], 19.7), ([1.5], 3), ([9, 10], 6.9)):
             with self.subTest(ttls=ttls):
                 self.setUp()
                 self.without_jitter()
@@ -172,6 +172,13 @@ class ScheduleTest(KeeperCase):
                     self.hold(str(ttl), ttl)
                 self.world.run(11)
                 self.assertAlmostEqual(self.sent[0][1].timeout + self.sent[0][1].overtime, open_for)
+
+    def test_only_the_oldest_request_stays_open_beyond_five_try_timeouts(self) -> None:
+        self.network(self.reply_after(20))
+        self.hold(ttl=90)
+        self.world.run(500)
+        self.assertEqual(self.losses, {})
+        self.assertEqual([effect.timeout + effect.overtime > 15 for _, effect in self.sent[:4]], [True, False, False, False])
 
     def test_requests_beyond_32_end_when_they_are_overdue(self) -> None:
         self.script()

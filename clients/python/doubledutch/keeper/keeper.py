@@ -33,7 +33,7 @@ from .sessions import start_reviews
 MAX_JITTER = 0.1
 """The share by which the pauses may be shortened, so that clients drift apart."""
 OPEN_FOR_TIMEOUTS = 5
-"""A request stays open for at most this many try timeouts."""
+"""A request stays open for at most this many try timeouts, unless it is the oldest that would stay open for longer."""
 MAX_OPEN_REQUESTS = 32
 """Further requests end when they are overdue. An outage would otherwise use up threads and file descriptors."""
 FIRST_RETRY_WAIT = 0.025
@@ -147,17 +147,23 @@ class Keeper:
         for schedule in schedules:
             schedule.note_sent(now, try_timeout)
         patience = min(schedule.patience for schedule in schedules)
-        request = RenewRequest(schedules, self._nodes.choose(now), now, patience, self._failures)
-
-        # It stays open while it can help a lease. Its end closes its connection, which an overloaded server may not replace.
-        longest_time_left = max(schedule.time_left for schedule in schedules)
-        open_for = min(max(longest_time_left, try_timeout), OPEN_FOR_TIMEOUTS * try_timeout)
+        open_for = self._open_for(max(schedule.time_left for schedule in schedules), now)
+        request = RenewRequest(schedules, self._nodes.choose(now), now, patience, open_for, self._failures)
         overtime = open_for - patience if len(self._open) < MAX_OPEN_REQUESTS else 0.0
 
         job = yield Spawn(self._run_request(request, overtime), is_detached=True)
         self._open.add(request)
         if job is None:  # with no thread available, a short wait is the only way to renew anything
             yield from self._run_request(request, overtime=0.0)
+
+    def _open_for(self, longest_time_left: float, now: float) -> float:
+        """Returns how long a request stays open. Its end closes its connection, which an overloaded server may not replace."""
+        open_for = max(longest_time_left, self._settings.try_timeout)
+        limit = OPEN_FOR_TIMEOUTS * self._settings.try_timeout
+
+        # One request is enough to await a very slow server.
+        has_older_long_request = any(request.sent < now and request.open_for > limit for request in self._open)
+        return min(open_for, limit) if has_older_long_request else open_for
 
     def _run_request(self, request: RenewRequest, overtime: float) -> Flow[None]:
         """Runs beside the steps. After an unexpected error, its leases are due again as after a timeout."""

@@ -47,6 +47,7 @@ class RenewRequest:
     node: int
     sent: float
     patience: float  # the shortest among its leases; after that time, it is overdue
+    open_for: float
     earlier_failures: int  # how often the keeper's requests had failed in a row
     is_judged: bool = False  # the keeper has decided whether to leave its node
 
