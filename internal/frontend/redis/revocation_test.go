@@ -185,3 +185,24 @@ func TestClaimOfReservationIsToldOfUnknownOutcome(t *testing.T) {
 		s.expectKept()
 	})
 }
+
+// The reservation is granted between the rejection of the acquire and its reply.
+func TestClaimOfReservationIsToldOfItsSuccess(t *testing.T) {
+	withServer(t, func(_ *testing.T, s *testServer) {
+		c, key := s.connect(), s.holdNatively("a", 0)
+		for range 2 {
+			time.Sleep(100 * time.Millisecond)
+			c.expectPipeline("$-1 +PONG", setNXCommand("a", "mine"), []string{"PING"})
+		}
+		synctest.Wait()
+		s.beforeWrite = func(string) {
+			s.beforeWrite = nil
+			s.release("a", key)
+			time.Sleep(time.Millisecond)
+		}
+
+		c.expect("+OK", setNXCommand("a", "mine")...)
+		c.expect("mine", "GET", "a")
+		time.Sleep(maxReserved) // lets the reservation end
+	})
+}

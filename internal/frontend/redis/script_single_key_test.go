@@ -65,6 +65,23 @@ var similarScripts = []string{
 	`return redis.call("set", KEYS[1], ARGV[1], "NX")`,
 	`return redis.call("set", KEYS[1], ARGV[1], "NX", "PX", ARGV[2]) or redis.call("get", KEYS[1]) == ARGV[1]`,
 	`if redis.call("set", KEYS[1], ARGV[1], "NX", "PX", ARGV[2]) then redis.call("del", KEYS[1]) end`,
+	`return redis.call("set", KEYS[1], ARGV[1], "PX", ARGV[2], "XX")`,
+	`return redis.call("set", KEYS[1], ARGV[1], "NX", "PX", 5000)`,
+	`return redis.call("set", KEYS[1], ARGV[1], "NX", "IFEQ", ARGV[2])`,
+	`return redis.call("set", KEYS[1], ARGV[1], "NX", "PX", ARGV[0])`,
+	`if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1],"other") end`,
+	`if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("pexpire",KEYS[1],ARGV[2],"GT") end`,
+	`if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("append",KEYS[1],ARGV[2]) end`,
+	`if redis.call("get",KEYS[1]) == ARGV[1] then redis.log("del",KEYS[1]) end`,
+	`if redis.call("get",KEYS[1],"x") == ARGV[1] then return redis.call("del",KEYS[1]) end`,
+	`if redis.call("exists",KEYS[1],"other") == 0 then return redis.call("set",KEYS[1],ARGV[1],"PX",ARGV[2]) end`,
+	`if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) - 1 end`,
+	`if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) + ARGV[2] end`,
+	`if redis.call("get",KEYS[1]) == ARGV[1] then local n = 1, redis.call("del","other") return redis.call("del",KEYS[1]) end`,
+	`local n = 0 if redis.call("get",KEYS[1]) == ARGV[1] then n = redis.call("del",KEYS[1]), redis.call("del","other") end return n`,
+	`local KEYS = 1 if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) end`,
+	`for _, ARGV in ipairs(KEYS) do if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) end end`,
+	`for k in ipairs(KEYS) do if redis.call("get",k) == ARGV[1] then return redis.call("del",k) end end`,
 }
 
 func TestClassify(t *testing.T) {

@@ -41,6 +41,7 @@ func TestScriptReplies(t *testing.T) {
 		`return {map = {a = 1}}`:                                         "-UNSUPPORTED a script cannot return {map=...}",
 		`redis.pcall('sadd', 'a', 1) return 1`:                           "-UNSUPPORTED unknown command 'SADD'",
 		`pcall(redis.call, 'lpush', 'a', 1) return 1`:                    "-UNSUPPORTED unknown command 'LPUSH'",
+		`local t = {} t[1] = t return t`:                                 "-" + string(errReplyTooDeep),
 		`return redis.acl_check_cmd('get')`:                              "-ERR user_script:1: redis.acl_check_cmd is not supported",
 
 		`local t = {} for i = 1, 8 do local u = {} for j = 1, 100 do u[j] = t end t = u end return t`: "-ERR script reply is larger",

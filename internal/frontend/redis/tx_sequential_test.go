@@ -1,0 +1,52 @@
+package redis
+
+import (
+	"sync"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+)
+
+// FLUSHDB makes a commit sequential. In this database, it deletes nothing.
+const emptyDatabase = "7"
+
+func TestSequentialCommitRenewsAndKeepsTheRestOfACount(t *testing.T) {
+	withServer(t, func(_ *testing.T, s *testServer) {
+		s.hold("a", "")
+		c := s.connect()
+		c.expect(":1", "HINCRBY", "h", "me", "1")
+		c.expect(":2", "HINCRBY", "h", "me", "1")
+		c.expect("+OK", "SELECT", emptyDatabase)
+
+		c.expectMulti("[+OK :1 :1]", "FLUSHDB", "EXPIRE a 600", "HINCRBY h me -1")
+
+		c.expect(":600", "TTL", "a")
+		c.expect("1", "HGET", "h", "me")
+	})
+}
+
+func TestSequentialCommitDoesNotConfirmTheRenewalOfALostKey(t *testing.T) {
+	withServer(t, func(_ *testing.T, s *testServer) {
+		key := s.hold("a", "")
+		c := s.connect()
+		c.expect(":1", "EXISTS", "a") // loads the settings, so that the next read is the transaction's
+		c.expect("+OK", "SELECT", emptyDatabase)
+		s.afterRead = sync.OnceFunc(func() { s.release("a", key) })
+
+		c.expectMulti("[:0 +OK]", "EXPIRE a 600", "FLUSHDB")
+	})
+}
+
+func TestSequentialRenewalForAnotherIdentityNeedsTheAuditLog(t *testing.T) {
+	withServer(t, func(_ *testing.T, s *testServer) {
+		rights := []string{"lock:*", "break:*"}
+		s.connectAs(&command.AccessToken{Name: "web", Rights: rights}).expect("+OK", setNXCommand("a", "theirs")...)
+		c := s.connectAs(&command.AccessToken{Name: "ops", Rights: rights})
+		c.expect("+OK", "SELECT", emptyDatabase)
+		s.svc.SetAudit(failingAudit{})
+
+		c.expectMulti("-LOADING", "FLUSHDB", "EXPIRE a 600")
+
+		c.expect(":60", "TTL", "a")
+	})
+}
