@@ -127,3 +127,44 @@ func (l *login) expectVerdict(step, password string, isAccepted, want bool) {
 		l.t.Fatalf("%s with the password %q: accepted: %t, served: %t, want %t", step, password, isAccepted, isServed, want)
 	}
 }
+
+// With a challenge that recurs, anyone who has seen one login could replay its proof.
+func TestEachChallengeIsNew(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const apiKey = "the-api-key"
+		h := newFixture(t, "ann", utf8mb4)
+		h.svc.SetAPIKey(apiKey)
+
+		seen := map[string]bool{}
+		for range 2 {
+			l := h.startLogin("mysql_clear_password")
+			seen[string(l.challenge)] = true
+			l.handshake(apiKey) // the server switches to another plugin
+			seen[string(l.challenge)] = true
+		}
+
+		if len(seen) != 4 {
+			t.Errorf("got %d different challenges in two greetings and two switches", len(seen))
+		}
+	})
+}
+
+func TestCertificateDoesNotMakeUpForAWrongPassword(t *testing.T) {
+	for password, want := range map[string]bool{"": true, "a-wrong-password": false} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newFixture(t, "ann", utf8mb4)
+			_ = h.conn.Close() // so that h.client returns the next connection
+			synctest.Wait()
+			h.svc.SetAPIKey("the-api-key")
+			caller, err := h.svc.Identify("the-api-key")
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			l := h.startLogin(nativePlugin)
+			h.client().conn.SetCaller(caller) // as the listener does for a certificate
+
+			l.expectVerdict("login", password, l.handshake(password), want)
+		})
+	}
+}
