@@ -1,0 +1,47 @@
+package transport
+
+import (
+	"bufio"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/client/internal/tlstest"
+)
+
+// The pool writes a request without escaping, so a line break in it would add a header.
+func TestPoolLeavesUnusualTextToNetHTTP(t *testing.T) {
+	const injected = "x\r\nInjected: 1"
+	pool := endpointOf(t, tlstest.Start(t, tlstest.EchoProtocol, nil)).pool
+	if !pool.canSend(&Request{Path: "/x"}) {
+		t.Fatal("the pool does not send a plain request")
+	}
+
+	for _, req := range []Request{
+		{Path: "/" + injected},
+		{Path: "/x#y"},
+		{Path: "/ü"},
+		{Path: "/x", Query: injected},
+		{Path: "/x", Key: injected},
+		{Path: "/x", Bearer: injected},
+		{Path: "/x", Header: map[string]string{"Lock-Session": injected}},
+	} {
+		if pool.canSend(&req) {
+			t.Errorf("the pool would send %+v", req)
+		}
+	}
+}
+
+// Those bytes would be taken for the response to the next request.
+func TestConnectionWithUnreadInputIsNotReused(t *testing.T) {
+	e := endpointOf(t, tlstest.Start(t, tlstest.EchoProtocol, nil))
+	wantFetch(t, e, Request{}, "HTTP/1.1")
+	conn := e.pool.idle[0]
+	stray := strings.NewReader("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nstray")
+	conn.reader = bufio.NewReader(io.MultiReader(stray, conn.reader))
+	if _, err := conn.reader.Peek(1); err != nil {
+		t.Fatal(err)
+	}
+
+	wantFetch(t, e, Request{}, "HTTP/1.1")
+}

@@ -1,0 +1,95 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+)
+
+// Work that only watches its context never calls Err, which would look at the session itself.
+func TestLeaseInASessionIsCancelledAtTheSessionsDeadline(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		_, lease := b.lockInSession(10 * time.Second)
+		ctx, lost, left := lease.Context(), lease.Lost(), lease.Remaining()
+		if left != 9400*time.Millisecond {
+			t.Errorf("got %v left, want the session's 9.4 s", left)
+		}
+		b.net.set(func(string, *http.Request) fault { return fault{blackHole: true} })
+
+		time.Sleep(left + time.Millisecond)
+
+		if !errors.Is(context.Cause(ctx), ErrLost) || !isClosed(lost) {
+			t.Errorf("the context has the cause %v, and Lost is closed: %t", context.Cause(ctx), isClosed(lost))
+		}
+	})
+}
+
+func TestFirstEndOfALeaseIsFinal(t *testing.T) {
+	for _, ends := range [][]error{{ErrReleased, ErrLost}, {ErrLost, ErrReleased}, {ErrLost, ErrClosed}} {
+		inBubble(t, func(t *testing.T, b *fixture) {
+			lease := b.lock(b.client(), "x")
+			lost := lease.Lost()
+
+			for _, why := range ends {
+				lease.validity.end(why)
+			}
+
+			wantErr(t, lease.Err(), ends[0])
+			if want := ends[0] != ErrReleased; isClosed(lost) != want {
+				t.Errorf("after %v, Lost is closed: %t, want %t", ends, isClosed(lost), want)
+			}
+		})
+	}
+}
+
+// The timer can fire just before a renewal moves the deadline, and run just after.
+func TestOutdatedTimerDoesNotEndALease(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		lease := b.lock(b.client(), "x")
+
+		lease.validity.expire()
+
+		wantValid(t, lease)
+	})
+}
+
+func TestMaxHoldCountsFromTheGrant(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		c := b.client()
+		time.Sleep(time.Hour)
+
+		if left := b.lock(c, "x", MaxHold(5*time.Second)).Remaining(); left != 5*time.Second {
+			t.Errorf("got %v left, want 5 s", left)
+		}
+	})
+}
+
+func TestRejectedHandOverReportsALossThatARenewalHasFoundMeanwhile(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		lease := b.lock(b.client(), "x")
+		b.server.breakHold("x")
+		b.net.set(func(_ string, req *http.Request) fault {
+			if strings.HasSuffix(req.URL.Path, "/handover") {
+				return fault{response: new(problemResponse(409, "no_successor")), responseLatency: 2 * time.Second}
+			}
+			return fault{}
+		})
+		time.Sleep(8900 * time.Millisecond) // the renewal is due after 9 to 10 s
+
+		wantErr(t, lease.HandOver(t.Context(), "next"), ErrNoSuccessor)
+
+		wantErr(t, lease.Err(), ErrLost)
+	})
+}
+
+func TestFunctionOfDoMayUnlock(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		err := b.client().Do(t.Context(), "x", func(ctx context.Context, lease *Lease) error { return lease.Unlock(ctx) })
+		if err != nil {
+			t.Error(err)
+		}
+	})
+}
