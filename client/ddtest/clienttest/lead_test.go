@@ -166,7 +166,6 @@ func TestGrantThatRacesWithStopIsReleasedWithoutCall(t *testing.T) {
 			cancel()
 			return nil
 		}, onPlace)
-
 		if err != nil {
 			t.Errorf("Lead returned %v, want nil", err)
 		}
