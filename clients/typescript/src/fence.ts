@@ -1,4 +1,4 @@
-import { quote, shown } from "./values.js";
+import { quote, shown } from "./values/values.js";
 
 /** A database that supports fencing. Use `"mysql"` for MariaDB. */
 export type Database = "postgresql" | "mysql" | "sqlite";

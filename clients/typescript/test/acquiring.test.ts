@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 
-import { HeldError } from "../src/errors.js";
+import { HeldError } from "../src/values/errors.js";
 import { type Network, holder, perfect, replyOf, SimClient, SimServer, untilAborted, World } from "./world.js";
 
 describe("acquiring", () => {

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 
-import { HeldError, LeaseLostError, UnavailableError } from "../src/errors.js";
-import { Renewer } from "../src/renewer.js";
-import type { Fields } from "../src/fields.js";
-import { TransportError } from "../src/platform.js";
+import { HeldError, LeaseLostError, UnavailableError } from "../src/values/errors.js";
+import { Renewer } from "../src/keeper/renewer.js";
+import type { Fields } from "../src/values/fields.js";
+import { TransportError } from "../src/transport/platform.js";
 import { holder, type Network, perfect, replyOf, SimClient, SimServer, untilAborted, World } from "./world.js";
 
 const TTL = 3_000;

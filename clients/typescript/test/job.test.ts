@@ -5,8 +5,8 @@ import { beforeEach, describe, it } from "node:test";
 
 import type { ClientOptions } from "../src/client.js";
 import { ClosedError, RefusedError, type ScheduleOptions } from "../src/exports.js";
-import type { Log } from "../src/log.js";
-import { TransportError } from "../src/platform.js";
+import type { Log } from "../src/values/log.js";
+import { TransportError } from "../src/transport/platform.js";
 import {
 	type Network,
 	problem,

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 
-import { LeaseLostError, RefusedError } from "../src/errors.js";
-import type { Lease } from "../src/lease.js";
+import { LeaseLostError, RefusedError } from "../src/values/errors.js";
+import type { Lease } from "../src/locks/lease.js";
 import { type Network, holder, perfect, problem, replyOf, scripted, SimClient, type SimResponse, SimServer, untilAborted, World } from "./world.js";
 
 describe("the end of a lease", () => {

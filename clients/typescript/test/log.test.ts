@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 
-import { LeaseLostError } from "../src/errors.js";
-import type { Log } from "../src/log.js";
-import { TransportError } from "../src/platform.js";
+import { LeaseLostError } from "../src/values/errors.js";
+import type { Log } from "../src/values/log.js";
+import { TransportError } from "../src/transport/platform.js";
 import { type Network, perfect, problem, replyOf, scripted, SimClient, SimServer, World } from "./world.js";
 
 const throws = () => assert.fail("the logger is broken");

@@ -32,7 +32,7 @@ it("an unanswered request for /readyz does not keep the process alive", async (t
 
 // These are more probes than the listener's backlog holds, so the last ones never connect.
 const CONNECTING = `
-import { nodePlatform } from "./build/src/node/platform.js";
+import { nodePlatform } from "./build/src/node/transport/platform.js";
 const platform = nodePlatform(() => ({}));
 const request = { method: "GET", url: process.argv[1], headers: {}, onSend() {} };
 for (let count = 0; count < 8; count++) {

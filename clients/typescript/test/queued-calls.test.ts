@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { beforeEach, describe, it } from "node:test";
 
 import type { ClientOptions } from "../src/client.js";
-import { ClosedError, LeaseLostError } from "../src/errors.js";
-import type { Lane, Platform, WireRequest } from "../src/platform.js";
+import { ClosedError, LeaseLostError } from "../src/values/errors.js";
+import type { Lane, Platform, WireRequest } from "../src/transport/platform.js";
 import { replyOf, SimClient, World } from "./world.js";
 
 const NEW_CALLS: Lane[] = ["other", "new waiter"];

@@ -1,4 +1,4 @@
-import type { Lease } from "../src/lease.js";
+import type { Lease } from "../src/locks/lease.js";
 
 /** Resolves when the lease has been renewed, which shows as an increase in its remaining time. */
 export async function renewed(lease: Lease): Promise<void> {

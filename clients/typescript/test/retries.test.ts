@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 
 import type { ClientOptions } from "../src/client.js";
-import { RefusedError, UnavailableError, UnknownOutcomeError } from "../src/errors.js";
-import { TransportError } from "../src/platform.js";
-import type { Duration } from "../src/values.js";
+import { RefusedError, UnavailableError, UnknownOutcomeError } from "../src/values/errors.js";
+import { TransportError } from "../src/transport/platform.js";
+import type { Duration } from "../src/values/values.js";
 import { type SimResponse, type Network, holder, perfect, problem, replyOf, scripted, SimClient, SimServer, untilAborted, World } from "./world.js";
 
 describe("how long a wait survives each class of error, with a TTL of 60 s", () => {

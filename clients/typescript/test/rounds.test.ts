@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 
-import type { DelegatedLease, News } from "../src/delegation.js";
-import { nodePlatform } from "../src/node/platform.js";
-import { ROUND_SIZE } from "../src/node/renewal-rounds.js";
+import type { DelegatedLease, News } from "../src/keeper/delegation.js";
+import { nodePlatform } from "../src/node/transport/platform.js";
+import { ROUND_SIZE } from "../src/node/keeper/rounds.js";
 import { grantingAll, SimClient, World } from "./world.js";
 
 describe("the rounds of renewals", () => {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { getEventListeners } from "node:events";
 import { describe, it, mock } from "node:test";
 
-import { onAbort } from "../src/signals.js";
+import { onAbort } from "../src/values/signals.js";
 import { perfect, SimClient, SimServer, World } from "./world.js";
 
 describe("an abort signal", () => {

@@ -13,7 +13,7 @@ import { after, describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 
-import { BatchWriter, readBatch } from "../src/node/renewal-batch.js";
+import { BatchWriter, readBatch } from "../src/node/keeper/mailbox.js";
 import { binary, eventually, needsServer, Server, TIMEOUT } from "./server.js";
 import { Certificates, startSecureServer } from "./tls.js";
 

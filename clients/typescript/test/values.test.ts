@@ -8,9 +8,9 @@ import { describe, it } from "node:test";
 
 import { credentialsFor } from "../src/node/environment.js";
 import { certificatesOf, keyFile, textOf } from "../src/node/files.js";
-import { proxyFor } from "../src/node/proxy.js";
+import { proxyFor } from "../src/node/transport/proxy.js";
 import { Client } from "../src/node.js";
-import { addressesOf, apiKeyOf, checkKey, checkName, type Duration, makeKey, milliseconds } from "../src/values.js";
+import { addressesOf, apiKeyOf, checkKey, checkName, type Duration, makeKey, milliseconds } from "../src/values/values.js";
 
 interface Case {
 	readonly input?: string;

@@ -48,7 +48,7 @@ var optionTables = map[string]struct {
 			{"clients/python/doubledutch/client.py", `def lock_any\(.*?\)`, `(\w+): int`},
 		},
 		"TypeScript": {
-			{"clients/typescript/src/options.ts", "", typeScriptField},
+			{"clients/typescript/src/values/options.ts", "", typeScriptField},
 			{"clients/typescript/src/client.ts", "", `(?m)^\t(?:async )?(lock\w+)\(`},
 		},
 		"Java": {{javaSources + "LockRequest.java", "", `public LockRequest (\w+)\(`}},
@@ -58,9 +58,9 @@ var optionTables = map[string]struct {
 		"Go":     {{"client/*.go", "", `func (\w+)\(.*\) (?:Task|Wait|Common)Option`}},
 		"Python": {{"clients/python/doubledutch/base.py", `def once\(.*?\) ->`, pythonField}},
 		"TypeScript": {
-			{"clients/typescript/src/options.ts", `interface (Owner|TTL|Wait)Options.*?\n}`, typeScriptField},
-			{"clients/typescript/src/task.ts", `type Schedule .*?\nexport `, typeScriptField},
-			{"clients/typescript/src/task.ts", `type OnceOptions .*?\nexport `, typeScriptField},
+			{"clients/typescript/src/values/options.ts", `interface (Owner|TTL|Wait)Options.*?\n}`, typeScriptField},
+			{"clients/typescript/src/tasks/task.ts", `type Schedule .*?\nexport `, typeScriptField},
+			{"clients/typescript/src/tasks/task.ts", `type OnceOptions .*?\nexport `, typeScriptField},
 		},
 		"Java": {{javaSources + "TaskRequest.java", "", `public TaskRequest (\w+)\(`}},
 	}},
