@@ -5,8 +5,8 @@ import { addAbortListener } from "node:events";
 import { describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import type { Claim, Work } from "../src/tasks/claim.js";
 import { LeaseLostError } from "../src/values/errors.js";
-import type { Claim, Work } from "../src/tasks/task.js";
 import { type Network, replyOf, SimClient, World } from "./world.js";
 
 const nothing = () => undefined;

@@ -59,8 +59,8 @@ var optionTables = map[string]struct {
 		"Python": {{"clients/python/doubledutch/base.py", `def once\(.*?\) ->`, pythonField}},
 		"TypeScript": {
 			{"clients/typescript/src/values/options.ts", `interface (Owner|TTL|Wait)Options.*?\n}`, typeScriptField},
-			{"clients/typescript/src/tasks/task.ts", `type Schedule .*?\nexport `, typeScriptField},
-			{"clients/typescript/src/tasks/task.ts", `type OnceOptions .*?\nexport `, typeScriptField},
+			{"clients/typescript/src/tasks/task-options.ts", `type Schedule .*?\nexport `, typeScriptField},
+			{"clients/typescript/src/tasks/task-options.ts", `type OnceOptions .*?\nexport `, typeScriptField},
 		},
 		"Java": {{javaSources + "TaskRequest.java", "", `public TaskRequest (\w+)\(`}},
 	}},

@@ -22,24 +22,29 @@
 // endpoints.ts picks the endpoint and its backoff, deadlines.ts computes all time limits, failures.ts
 // says whether a retry can help, and queue-wait.ts delays an attempt during a burst of calls.
 import type { Symptom } from "../transport/burst-warning.js";
-import { CallClock } from "./call-clock.js";
-import { Deadlines, isEstablished, RETRY_POLL, type TimeLimits } from "./deadlines.js";
-import { Failures } from "./failures.js";
-import { Fields } from "../values/fields.js";
+import {
+	describeFailure,
+	failureOf,
+	foreignResponse,
+	withHint,
+} from "../transport/connection-errors.js";
 import {
 	Abort,
-	TransportError,
 	type Platform,
 	type Signal,
 	type Timer,
+	TransportError,
 	type WireReply,
 } from "../transport/platform.js";
-import type { Endpoint, Pool, EndpointState } from "./endpoints.js";
+import { Fields } from "../values/fields.js";
 import { dispositionOf, type Problem, problemOf } from "../values/problem.js";
+import { onAbort } from "../values/signals.js";
+import { CallClock } from "./call-clock.js";
+import { Deadlines, isEstablished, RETRY_POLL, type TimeLimits } from "./deadlines.js";
+import type { Endpoint, EndpointState, Pool } from "./endpoints.js";
+import { Failures } from "./failures.js";
 import { laneOf, type QueueOptions, QueueWait } from "./queue-wait.js";
 import type { Outcome, Result } from "./result.js";
-import { onAbort } from "../values/signals.js";
-import { describeFailure, failureOf, foreignResponse, withHint } from "../transport/connection-errors.js";
 
 /** How long a lingering attempt may take to finish. */
 const LINGER = 5_000;

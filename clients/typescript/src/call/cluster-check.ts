@@ -1,6 +1,6 @@
-import type { Caller } from "./call.js";
 import { RefusedError } from "../values/errors.js";
 import { Fields } from "../values/fields.js";
+import type { Caller } from "./call.js";
 import type { Endpoint } from "./endpoints.js";
 
 /** How long the first grant may be delayed by servers that do not respond. */

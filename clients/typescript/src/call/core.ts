@@ -1,14 +1,14 @@
-import { burst, type Symptom, warnIfBurst } from "../transport/burst-warning.js";
-import { call, type Caller, type Message, type Request } from "./call.js";
 import type { Delegate, RenewalSettings } from "../keeper/delegation.js";
-import { ClosedError } from "../values/errors.js";
+import { burst, type Symptom, warnIfBurst } from "../transport/burst-warning.js";
 import { installedHooks, redirection } from "../transport/hooks.js";
-import { type Log, logSafely } from "../values/log.js";
 import type { Platform, Signal, Timer, WireReply, WireRequest } from "../transport/platform.js";
+import { ClosedError } from "../values/errors.js";
+import { type Log, logSafely } from "../values/log.js";
+import { either, onAbort } from "../values/signals.js";
+import { call, type Caller, type Message, type Request } from "./call.js";
 import { ClusterCheck } from "./cluster-check.js";
 import { type Endpoint, Pool } from "./endpoints.js";
 import type { Result } from "./result.js";
-import { either, onAbort } from "../values/signals.js";
 import type { Waiting } from "./waiting.js";
 
 /** A client's configuration. Times are in milliseconds. */

@@ -1,4 +1,8 @@
-import { describeFailure, isCertificateRejection, isPermanent } from "../transport/connection-errors.js";
+import {
+	describeFailure,
+	isCertificateRejection,
+	isPermanent,
+} from "../transport/connection-errors.js";
 import { TransportError } from "../transport/platform.js";
 import type { Endpoint, Pool } from "./endpoints.js";
 

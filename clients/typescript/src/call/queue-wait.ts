@@ -1,7 +1,7 @@
 // A call's side of the connection queue. node/transport/connection-queue.ts has the rule.
+import type { Lane, Platform, Signal, Timer } from "../transport/platform.js";
 import type { CallClock } from "./call-clock.js";
 import { Graces, isEstablished, type TimeLimits } from "./deadlines.js";
-import type { Lane, Platform, Signal, Timer } from "../transport/platform.js";
 
 /** How a request waits for a connection. */
 export interface QueueOptions {

@@ -1,7 +1,7 @@
-import type { Core } from "./core.js";
 import { TransportError } from "../transport/platform.js";
-import type { Endpoint } from "./endpoints.js";
 import { either, onAbort } from "../values/signals.js";
+import type { Core } from "./core.js";
+import type { Endpoint } from "./endpoints.js";
 
 /**
  * How long the result of a search is reused. An outage reaches all streams at once, and each would

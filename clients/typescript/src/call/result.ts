@@ -9,10 +9,10 @@ import {
 	UnknownOutcomeError,
 } from "../values/errors.js";
 import type { Fields } from "../values/fields.js";
-import type { Endpoint } from "./endpoints.js";
 import { meansLost, messageOf, type Problem } from "../values/problem.js";
-import { QueueTimeoutError } from "./queue-wait.js";
 import { quote } from "../values/values.js";
+import type { Endpoint } from "./endpoints.js";
+import { QueueTimeoutError } from "./queue-wait.js";
 
 interface SuccessOutcome {
 	readonly kind: "success";

@@ -1,14 +1,19 @@
 import type { Core } from "../call/core.js";
 import { MIN_PAUSE } from "../call/deadlines.js";
-import type { Assignment, Delegation, News, Timing } from "./delegation.js";
-import { LeaseLostError, LeaseReleasedError, RefusedError, UnavailableError } from "../values/errors.js";
+import { rejectionOf } from "../call/result.js";
+import type { Timer } from "../transport/platform.js";
+import {
+	LeaseLostError,
+	LeaseReleasedError,
+	RefusedError,
+	UnavailableError,
+} from "../values/errors.js";
 import { Fields } from "../values/fields.js";
 import { type Ask, askOf } from "../values/info.js";
-import { renewLostClaim } from "./lost-claim.js";
-import type { Timer } from "../transport/platform.js";
 import { meansLost, type Problem } from "../values/problem.js";
+import type { Assignment, Delegation, News, Timing } from "./delegation.js";
+import { renewLostClaim } from "./lost-claim.js";
 import { renewal, type Subject } from "./renewal.js";
-import { rejectionOf } from "../call/result.js";
 import { SessionCheck } from "./session-check.js";
 
 /** The maximum assumed difference between the clock rates of client and server. */

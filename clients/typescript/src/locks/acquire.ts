@@ -9,16 +9,16 @@
 // would never expire at all, so there the session keeps retrying a release that has failed.
 import type { Request } from "../call/call.js";
 import type { Core, ReleaseRequest } from "../call/core.js";
-import { LeaseLostError, RefusedError } from "../values/errors.js";
-import { installedHooks, type Losable } from "../transport/hooks.js";
 import {
-	describe,
-	releaseRequest,
-	isStaleSequence,
-	Lease,
-	lockPath,
-	type ParentSession,
-} from "./lease.js";
+	errorOf,
+	type Failure,
+	isVerdictOnKey,
+	type Result,
+	type Success,
+} from "../call/result.js";
+import { Waiting } from "../call/waiting.js";
+import { installedHooks, type Losable } from "../transport/hooks.js";
+import { LeaseLostError, RefusedError } from "../values/errors.js";
 import type { Fields } from "../values/fields.js";
 import {
 	type AcquireOptions,
@@ -30,10 +30,9 @@ import {
 	type Want,
 	wantedOf,
 } from "../values/options.js";
-import { errorOf, type Failure, isVerdictOnKey, type Result, type Success } from "../call/result.js";
 import { checkSpelling } from "../values/spelling.js";
-import { makeKey, milliseconds, shown } from "../values/values.js";
-import { Waiting } from "../call/waiting.js";
+import { lockPath, makeKey, milliseconds, shown } from "../values/values.js";
+import { describe, isStaleSequence, Lease, type ParentSession, releaseRequest } from "./lease.js";
 
 /**
  * The TTL that the client assumes if the caller gives none. Only a session sends it. A lock or a

@@ -1,17 +1,17 @@
 import type { Request } from "../call/call.js";
 import type { Core, ReleaseRequest } from "../call/core.js";
-import { invalid, LeaseLostError, LeaseReleasedError } from "../values/errors.js";
-import type { Ask } from "../values/info.js";
-import { Renewer } from "../keeper/renewer.js";
-import type { Fields } from "../values/fields.js";
-import type { Platform, Timer } from "../transport/platform.js";
-import { meansLost } from "../values/problem.js";
-import type { Subject } from "../keeper/renewal.js";
 import { errorOf, rejectionOf, type Result } from "../call/result.js";
+import type { Subject } from "../keeper/renewal.js";
+import { Renewer } from "../keeper/renewer.js";
+import type { Platform, Timer } from "../transport/platform.js";
+import { invalid, LeaseLostError, LeaseReleasedError } from "../values/errors.js";
+import type { Fields } from "../values/fields.js";
+import type { Ask } from "../values/info.js";
+import { meansLost } from "../values/problem.js";
 import { checkOnRead, either, onAbort } from "../values/signals.js";
+import { lockPath, quote } from "../values/values.js";
 import { confirmsRelease, type UnconfirmedReleases } from "./unconfirmed.js";
 import { Usage } from "./usage.js";
-import { quote } from "../values/values.js";
 
 /** `Symbol.asyncDispose`, or the fallback that tools such as esbuild use on older runtimes. */
 export const asyncDispose: typeof Symbol.asyncDispose =
@@ -391,10 +391,6 @@ export function isStaleSequence(result: Result): boolean {
 
 export function describe(names: readonly string[]): string {
 	return `lock ${names.map(quote).join(", ")}`;
-}
-
-export function lockPath(name: string): string {
-	return `/v1/locks/${encodeURIComponent(name)}`;
 }
 
 function isReleased(fields: Fields): boolean {

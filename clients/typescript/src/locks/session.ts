@@ -1,11 +1,10 @@
 /* eslint-disable prefer-rest-params -- a rest parameter would let the compiler accept a callback */
-import { acquire, DEFAULT_TTL } from "./acquire.js";
 import type { Request } from "../call/call.js";
 import type { Core } from "../call/core.js";
+import { errorOf, type Result } from "../call/result.js";
+import { Renewer } from "../keeper/renewer.js";
 import { HeldError } from "../values/errors.js";
 import { having } from "../values/fields.js";
-import { Renewer } from "../keeper/renewer.js";
-import { Held, type Lease } from "./lease.js";
 import { checkNoCallback } from "../values/misuse.js";
 import {
 	checkedKey,
@@ -19,10 +18,11 @@ import {
 	type TTLOptions,
 	type Want,
 } from "../values/options.js";
-import { errorOf, type Result } from "../call/result.js";
 import { checkSpelling } from "../values/spelling.js";
-import { UnconfirmedReleases } from "./unconfirmed.js";
 import { makeKey, milliseconds } from "../values/values.js";
+import { acquire, DEFAULT_TTL } from "./acquire.js";
+import { Held, type Lease } from "./lease.js";
+import { UnconfirmedReleases } from "./unconfirmed.js";
 
 /** The highest sequence number to skip to. It leaves half of the safe integers for counting. */
 const MAX_SKIP = 2 ** 52;

@@ -1,5 +1,5 @@
-import { meansLost } from "../values/problem.js";
 import type { Result } from "../call/result.js";
+import { meansLost } from "../values/problem.js";
 
 /** Whether the server has responded that the lock key is released or holds nothing. */
 export function confirmsRelease(result: Result): boolean {

@@ -8,6 +8,10 @@
 // that attempt may be the only one that the run has.
 import type { Request } from "../call/call.js";
 import type { Core } from "../call/core.js";
+import { errorOf } from "../call/result.js";
+import { Waiting } from "../call/waiting.js";
+import { asyncDispose } from "../locks/lease.js";
+import { installedHooks } from "../transport/hooks.js";
 import {
 	invalid,
 	TaskBusyError,
@@ -16,25 +20,15 @@ import {
 	UnavailableError,
 } from "../values/errors.js";
 import { type Fields, having } from "../values/fields.js";
-import { installedHooks } from "../transport/hooks.js";
-import { type Jobs, ProblemLog } from "./job-state.js";
-import { asyncDispose } from "../locks/lease.js";
 import { maxHoldOf } from "../values/options.js";
-import { errorOf } from "../call/result.js";
 import { onAbort } from "../values/signals.js";
 import { checkSpelling } from "../values/spelling.js";
-import {
-	bodyOf,
-	type Claim,
-	headersOf,
-	once,
-	type OnceOptions,
-	taskPath,
-	type Work,
-} from "./task.js";
 import { detailsOf } from "../values/thrown.js";
-import { checkName, type Duration, quote, shown } from "../values/values.js";
-import { Waiting } from "../call/waiting.js";
+import { checkName, type Duration, quote, shown, taskPath } from "../values/values.js";
+import type { Claim, Work } from "./claim.js";
+import { type Jobs, ProblemLog } from "./job-state.js";
+import { once } from "./once.js";
+import { bodyOf, headersOf, type OnceOptions } from "./task-options.js";
 
 const NOT_FOR_JOBS = ["keep", "key", "onPlace", "revision", "session", "wait"] as const;
 

@@ -1,5 +1,5 @@
-import { TransportError, type WireReply } from "./platform.js";
 import { describeBody, dispositionOf, messageOf, type Problem } from "../values/problem.js";
+import { TransportError, type WireReply } from "./platform.js";
 
 /**
  * Describes a failed attempt with its cause and fix. It names only the base URL, because the path

@@ -1,3 +1,5 @@
+import type { ResponseHead } from "../values/problem.js";
+
 /** The runtime services that the client needs, from Node, a browser, or a simulation. */
 export interface Platform {
 	/** A monotonic clock in milliseconds that, where possible, runs during system suspend. */
@@ -143,12 +145,7 @@ export interface WireRequest {
 	readonly onSend: () => void;
 }
 
-export interface WireReply {
-	readonly status: number;
-	/** The `Content-Type` header, or an empty string. */
-	readonly contentType: string;
-	/** The `Retry-After` header. */
-	readonly retryAfter: string | null;
+export interface WireReply extends ResponseHead {
 	/** Returns the whole body. Throws a {@link TransportError} if it is truncated. */
 	text(): Promise<string>;
 	/** Yields the body as it arrives. */

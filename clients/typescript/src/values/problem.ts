@@ -1,3 +1,4 @@
+import { Fields } from "./fields.js";
 import {
 	type Blocker,
 	blockerOf,
@@ -6,8 +7,6 @@ import {
 	type WaitStep,
 	waitStepOf,
 } from "./info.js";
-import { Fields } from "./fields.js";
-import type { WireReply } from "../transport/platform.js";
 
 /** An error response (RFC 9457 problem document). */
 export interface Problem {
@@ -43,11 +42,20 @@ export interface Problem {
 	readonly hasTask?: boolean;
 }
 
+/** The status and the headers of an HTTP response. */
+export interface ResponseHead {
+	readonly status: number;
+	/** The `Content-Type` header, or an empty string. */
+	readonly contentType: string;
+	/** The `Retry-After` header. */
+	readonly retryAfter: string | null;
+}
+
 /** The longest `Retry-After` delay that a problem reports. */
 const MAX_RETRY_AFTER = 30_000;
 
 /** Summarizes a response body that is not from DoubleDutch, such as a proxy's error page. */
-export function describeBody({ status, contentType }: WireReply, body: string): string {
+export function describeBody({ status, contentType }: ResponseHead, body: string): string {
 	const [, title] = /<title[^<>]*>([^<]{1,200})/i.exec(body.slice(0, 4096)) ?? [];
 	if (title) return `a page titled ${JSON.stringify(title.trim().replace(/\s+/g, " "))}`;
 
@@ -61,7 +69,7 @@ export function describeBody({ status, contentType }: WireReply, body: string): 
 }
 
 /** Parses an error response. If it is not from DoubleDutch, `detail` describes what it is. */
-export function problemOf(reply: WireReply, body: string): Problem {
+export function problemOf(reply: ResponseHead, body: string): Problem {
 	const { status, retryAfter } = reply;
 	const fields = Fields.parse(body) ?? new Fields(undefined);
 	const holder = fields.object("holder");
@@ -89,7 +97,7 @@ export function problemOf(reply: WireReply, body: string): Problem {
 	};
 }
 
-function foreignDetail(reply: WireReply, body: string): string {
+function foreignDetail(reply: ResponseHead, body: string): string {
 	// Browsers report a redirect as status 0.
 	if (reply.status === 0 || (reply.status >= 300 && reply.status < 400)) {
 		return (

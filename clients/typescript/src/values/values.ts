@@ -1,6 +1,5 @@
 // Parses and validates durations, names, keys and server addresses.
 import { invalid, type RefusedError } from "./errors.js";
-import type { Platform } from "../transport/platform.js";
 
 type Unit = "ms" | "s" | "m" | "h" | "d" | "w";
 
@@ -92,7 +91,7 @@ const KEY_LENGTH = 32;
 const ALPHABET = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 
 /** Returns a lock key: 32 cryptographically random letters and digits. */
-export function makeKey(platform: Pick<Platform, "fill">): string {
+export function makeKey(platform: { fill(bytes: Uint8Array): void }): string {
 	const random = new Uint8Array(2 * KEY_LENGTH);
 	let key = "";
 	while (key.length < KEY_LENGTH) {
@@ -224,4 +223,12 @@ function notAddress(text: string, why: string): RefusedError {
 		"invalid_field",
 		`${quote(text.slice(0, 200))} is not a valid server address: ${why}.`,
 	);
+}
+
+export function lockPath(name: string): string {
+	return `/v1/locks/${encodeURIComponent(name)}`;
+}
+
+export function taskPath(name: string): string {
+	return `/v1/tasks/${encodeURIComponent(name)}`;
 }

@@ -2,8 +2,8 @@
 import type { MessagePort } from "node:worker_threads";
 
 import type { Assignment, News, RenewalSettings } from "../../keeper/delegation.js";
-import type { Batch } from "./mailbox.js";
 import type { Secure } from "../transport/tls.js";
+import type { Batch } from "./mailbox.js";
 
 export interface WorkerData {
 	readonly port: MessagePort;

@@ -26,16 +26,10 @@ import type {
 } from "../../keeper/delegation.js";
 import { installedHooks } from "../../transport/hooks.js";
 import { onAbort } from "../../values/signals.js";
-import { BatchWriter } from "./mailbox.js";
-import type {
-	ClientSetup,
-	Command,
-	CredentialFiles,
-	FromThread,
-	WorkerData,
-} from "./messages.js";
 import { SOURCE } from "../renewal-source.js";
 import type { Secure } from "../transport/tls.js";
+import { BatchWriter } from "./mailbox.js";
+import type { ClientSetup, Command, CredentialFiles, FromThread, WorkerData } from "./messages.js";
 
 /** How long the event loop renews alone after a thread has failed, in ms. */
 const RESTART_DELAY = 60_000;

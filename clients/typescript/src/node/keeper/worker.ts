@@ -7,11 +7,12 @@ import { workerData } from "node:worker_threads";
 
 import { Core, type Settings } from "../../call/core.js";
 import type { Assignment } from "../../keeper/delegation.js";
+import { Renewer } from "../../keeper/renewer.js";
 import { HOOKS, type Hooks } from "../../transport/hooks.js";
 import { LOG_PREFIX } from "../../values/log.js";
-import { Renewer } from "../../keeper/renewer.js";
 import { caFile, keyFile } from "../files.js";
 import { nodePlatform } from "../transport/platform.js";
+import { identityFiles, type Secure, secureOf } from "../transport/tls.js";
 import { type Batch, readBatch } from "./mailbox.js";
 import {
 	type ClientSetup,
@@ -22,7 +23,6 @@ import {
 	type ToThread,
 	type WorkerData,
 } from "./messages.js";
-import { identityFiles, type Secure, secureOf } from "../transport/tls.js";
 
 /**
  * The thread ends after this many ms without a lease. Starting it again costs about 0.1 s of CPU.

@@ -10,20 +10,20 @@ import { Duplex } from "node:stream";
 import * as tls from "node:tls";
 
 import {
+	type FailureKind,
 	MAX_DELAY,
+	type Platform,
+	type Signal,
 	suspendAwareClock,
 	TransportError,
-	type Platform,
-	type FailureKind,
-	type Signal,
 	type WireReply,
 	type WireRequest,
 } from "../../transport/platform.js";
+import { exitListenersRemoved, onAbruptExit } from "../exit.js";
+import { inRound } from "../keeper/rounds.js";
 import { ConnectionQueue } from "./connection-queue.js";
-import { onAbruptExit, exitListenersRemoved } from "../exit.js";
 import { freshLookup, lookupWithFallback } from "./lookup.js";
 import { proxyFor } from "./proxy.js";
-import { inRound } from "../keeper/rounds.js";
 import { type HandshakeOptions, SecureAgent } from "./secure-agent.js";
 import { type Secure, serverNameOf } from "./tls.js";
 
