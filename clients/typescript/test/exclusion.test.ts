@@ -1,11 +1,12 @@
 // Simulates an unreliable network, and checks that no two clients ever treat one lock as held.
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
+import { describe, it, type TestContext } from "node:test";
 
-import { HeldError, LeaseLostError, UnavailableError } from "../src/values/errors.js";
-import { Renewer } from "../src/keeper/renewer.js";
-import type { Fields } from "../src/values/fields.js";
+import type { News } from "../src/keeper/renewable.js";
+import { Renewal } from "../src/keeper/renewal.js";
 import { TransportError } from "../src/transport/platform.js";
+import { HeldError, LeaseLostError, UnavailableError } from "../src/values/errors.js";
+import type { Fields } from "../src/values/fields.js";
 import { holder, type Network, perfect, replyOf, SimClient, SimServer, untilAborted, World } from "./world.js";
 
 const TTL = 3_000;
@@ -106,14 +107,28 @@ describe("exclusion", () => {
 		}
 	});
 
-	for (const [what, method] of [["a grant", "acknowledge"], ["a renewal", "extend"]] as const) {
+	/** Each makes the client count from the response, whose time `now` returns. */
+	const faults = {
+		"a grant"(t: TestContext, now: () => number) {
+			// eslint-disable-next-line @typescript-eslint/unbound-method -- it is called with a renewal
+			const { acknowledge } = Renewal.prototype;
+			t.mock.method(Renewal.prototype, "acknowledge", function (this: Renewal, _sent: number, fields: Fields) {
+				acknowledge.call(this, now(), fields);
+			});
+		},
+		"a renewal"(t: TestContext, now: () => number) {
+			// eslint-disable-next-line @typescript-eslint/unbound-method -- it is called with a renewal
+			const { apply } = Renewal.prototype;
+			t.mock.method(Renewal.prototype, "apply", function (this: Renewal, news: News) {
+				apply.call(this, news.kind === "renewed" ? { ...news, sent: now() } : news);
+			});
+		},
+	};
+
+	for (const [what, plant] of Object.entries(faults)) {
 		it(`the check detects a client that counts the TTL of ${what} from the response`, async (t) => {
 			let world: World;
-			// eslint-disable-next-line @typescript-eslint/unbound-method -- it is called with a renewer
-			const original = Renewer.prototype[method];
-			t.mock.method(Renewer.prototype, method, function (this: Renewer, _sent: number, fields: Fields) {
-				original.call(this, world.now, fields);
-			});
+			plant(t, () => world.now);
 
 			let detections = 0;
 			for (const seed of SEEDS) {

@@ -30,7 +30,7 @@ it("the sources have no import cycle", () => {
 
 it("the renewal thread does not contain its own source", () => {
 	const files = reachableFrom("src/node/keeper/worker.ts");
-	assert.deepEqual([files.has("src/keeper/renewer.ts"), files.has("src/node/renewal-source.ts")], [true, false]);
+	assert.deepEqual([files.has("src/keeper/keeper.ts"), files.has("src/node/renewal-source.ts")], [true, false]);
 });
 
 // Before Bun 1.5, its bundler drops a module that only re-exports CommonJS, and with it the whole package.

@@ -7,6 +7,7 @@ import type { AddressInfo, Socket } from "node:net";
 import { describe, it, type TestContext } from "node:test";
 
 import { Client } from "../src/node.js";
+import { nodePlatform } from "../src/node/transport/platform.js";
 
 /** A server under the name "localhost", and a resolver whose responses the test can hold back. */
 class Network {
@@ -14,6 +15,7 @@ class Network {
 	readonly received: { readonly method: string | undefined; readonly socket: Socket }[] = [];
 	/** Whether the server rejects releases, as one does that has not granted their lease. */
 	isAnotherServer = false;
+	url = "";
 	#isSlow = false;
 	readonly #resolver = new EventEmitter();
 	readonly #server = http.createServer((request, response) => void this.#serve(request, response));
@@ -26,7 +28,8 @@ class Network {
 			else setImmediate(respond);
 		});
 
-		const client = new Client(`http://localhost:${(this.#server.address() as AddressInfo).port}`, { tryTimeout: "1h" });
+		this.url = `http://localhost:${(this.#server.address() as AddressInfo).port}`;
+		const client = new Client(this.url, { tryTimeout: "1h" });
 		t.after(async () => {
 			this.finishLookups();
 			await client.close();
@@ -104,6 +107,23 @@ describe("a name's previous address, without TLS", () => {
 
 			const [, release, acquire] = network.received;
 			assert.equal(acquire?.socket === release?.socket, !isAnotherServer);
+		});
+	}
+
+	// Any server responds to the keeper with status 200.
+	for (const findsLease of [true, false]) {
+		it(`${findsLease ? "keeps" : "loses"} its connection if the body shows that it ${findsLease ? "knows a" : "knows no"} lease`, async (t) => {
+			const network = new Network();
+			await (await network.newClient(t)).lock("a");
+			const platform = nodePlatform(() => ({}));
+			const request = { method: "GET", url: network.url, headers: {}, body: undefined, onSend: () => undefined, needsLease: true, findsLease: () => findsLease };
+			const send = async () => (await platform.send(request, new AbortController().signal)).text();
+
+			await Promise.all([network.holdLookups(), send()]);
+			await send();
+
+			const [, first, second] = network.received;
+			assert.equal(first?.socket === second?.socket, findsLease);
 		});
 	}
 });

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { beforeEach, describe, it } from "node:test";
 
 import type { ClientOptions } from "../src/client.js";
+import type { ExitCleanup, Lane, WireRequest } from "../src/transport/platform.js";
 import { ClosedError, LeaseLostError } from "../src/values/errors.js";
-import type { Lane, Platform, WireRequest } from "../src/transport/platform.js";
 import { replyOf, SimClient, World } from "./world.js";
 
 const NEW_CALLS: Lane[] = ["other", "new waiter"];
@@ -25,7 +25,7 @@ let responseTime: number;
 let releaseError: string;
 let sent: WireRequest[];
 let closed: string[];
-let atExit: Parameters<Platform["onAbruptExit"]>[0] | undefined;
+let atExit: ExitCleanup | undefined;
 
 beforeEach(() => {
 	world = new World();

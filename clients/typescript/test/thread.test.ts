@@ -4,12 +4,12 @@ import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { copyFileSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type ServerResponse } from "node:http";
-import type { AddressInfo } from "node:net";
+import type { AddressInfo, Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
-import { after, describe, it } from "node:test";
+import { after, describe, it, type TestContext } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 
@@ -56,6 +56,10 @@ class Program {
 		assert.deepEqual(JSON.parse(value ?? assert.fail(await this.stderr)), want);
 	}
 
+	signal(signal: NodeJS.Signals): void {
+		this.#child.kill(signal);
+	}
+
 	resume(): void {
 		this.#child.stdin.write("\n");
 	}
@@ -70,6 +74,26 @@ class Program {
 }
 
 const startServer = () => new Server().start().ready();
+
+const GRANT = { status: 200, token: 1, ttl: TTL / 1000, expires_in: TTL / 1000 };
+/** The response to the renewal of one lease. */
+const GRANTED = JSON.stringify({ results: [GRANT] });
+
+/** Starts a server that grants and releases every lock, and passes each renewal to `onRenewal`. */
+async function startStub(t: TestContext, onRenewal: (response: ServerResponse, body: string) => void) {
+	const connections: Socket[] = [];
+	const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
+		void text(request).then((body) => {
+			const { key } = JSON.parse(body || "{}") as { key?: string };
+			if (request.url === "/v1/renew") onRenewal(response, body);
+			else response.end(JSON.stringify({ ...GRANT, key, released: true, cluster_id: "c" }));
+		});
+	});
+	server.on("connection", (socket) => connections.push(socket));
+	t.after(() => server.close().closeAllConnections());
+	await once(server.listen(0, "127.0.0.1"), "listening");
+	return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, connections };
+}
 
 describe("the renewal thread", { ...needsServer, concurrency: 4 }, () => {
 	it("keeps a lease, an election, a session and a claim while the event loop is blocked", async () => {
@@ -136,21 +160,16 @@ describe("the renewal thread", { ...needsServer, concurrency: 4 }, () => {
 	it("keeps the connection of a renewal that is in flight at its lease's release", async (t) => {
 		const inFlight: ServerResponse[] = [];
 		let otherRenewals = 0;
-		const server = createServer((request, response) => {
-			void text(request).then((body) => {
-				if (request.url === "/v1/locks/released/renew") {
-					if (inFlight.push(response) === 1) program.resume();
-					return;
-				}
-				if (request.url === "/v1/locks/other/renew") otherRenewals++;
-				const { key } = JSON.parse(body || "{}") as { key?: string };
-				response.end(JSON.stringify({ key, token: 1, ttl: TTL / 1000, expires_in: TTL / 1000, released: true, cluster_id: "c" }));
-			});
+		const server = await startStub(t, (response, body) => {
+			if (!body.includes("released")) {
+				otherRenewals++;
+				response.end(GRANTED);
+			} else if (inFlight.push(response) === 1) {
+				program.resume();
+			}
 		});
-		t.after(() => server.close().closeAllConnections());
-		await once(server.listen(0, "127.0.0.1"), "listening");
 
-		const program = new Program({ url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }, `
+		const program = new Program(server, `
 			const dd = new Client();
 			const [released, other] = [await dd.lock("released", { ttl }), await dd.lock("other", { ttl })];
 			block();
@@ -168,6 +187,43 @@ describe("the renewal thread", { ...needsServer, concurrency: 4 }, () => {
 		program.resume();
 		await program.says(["lease_released", true]);
 		assert.equal(await program.stderr, "");
+	});
+
+	it("closes its connections and the application's when the client is closed", async (t) => {
+		const server = await startStub(t, (response) => response.end(GRANTED, () => program.resume()));
+		const program: Program = new Program(server, `
+			const [dd, other] = [new Client(), new Client()];
+			await dd.lock("a", { ttl });
+			block();
+			await dd.close();
+			await other.lock("keeps the thread running", { ttl });
+			say("closed");
+			setInterval(() => {}, 1e6);`);
+		t.after(() => program.signal("SIGKILL"));
+		await program.says("blocking");
+		const [application] = server.connections;
+		await program.says("closed");
+
+		const [, thread] = server.connections;
+		// Idle connections would otherwise be closed after 45 s.
+		const deadline = Date.now() + 30_000;
+		await eventually("both are closed", () => Boolean(application?.closed && thread?.closed) || Date.now() > deadline);
+		assert.deepEqual([application?.closed, thread?.closed], [true, true]);
+	});
+
+	it("has a backup whose open request keeps no process alive", async (t) => {
+		const server = await startStub(t, () => program.signal("SIGUSR2"));
+		const program: Program = new Program(server, `
+			threads.Worker = function () { throw new Error("denied"); };
+			const alive = setInterval(() => {}, 1e6);
+			const isSent = new Promise((resolve) => process.on("SIGUSR2", resolve));
+			const lease = await new Client(undefined, { tryTimeout: "1h" }).lock("a", { ttl });
+			await isSent;
+			await lease.release().catch(() => {});
+			clearInterval(alive);
+			process.on("exit", () => say("exits"));`);
+
+		await program.says("exits");
 	});
 
 	it("renews a claim that was lost in an outage, for as long as its function runs", async () => {
@@ -229,6 +285,35 @@ describe("the renewal thread", { ...needsServer, concurrency: 4 }, () => {
 		await program.blocksPastTTL();
 
 		await program.says([true, true]);
+	});
+
+	it("trusts the application's default CAs", async () => {
+		const [server, { caFile }] = await startSecureServer({});
+		const program = new Program(server, `
+			require("node:tls").setDefaultCACertificates([require("node:fs").readFileSync(${JSON.stringify(caFile)})]);
+			const lease = await new Client().lock("a", { ttl });
+			block();
+			say(lease.held);`);
+
+		await program.blocksPastTTL();
+
+		await program.says(true);
+	});
+
+	it("uses the addresses that the application has resolved, if it cannot look them up", async () => {
+		const { hostname, port } = new URL((await startServer()).url);
+		const hangingLookup = 'require("node:dns").lookup = () => {};';
+		const program = new Program({ url: `http://localhost:${port}` }, `
+			require("node:dns").lookup = (name, options, done) => setImmediate(done, null, [{ address: "${hostname}", family: 4 }]);
+			const { Worker } = threads;
+			threads.Worker = function (source, options) { return new Worker(${JSON.stringify(hangingLookup)} + source, options); };
+			const lease = await new Client().lock("a", { ttl });
+			block();
+			say(lease.held);`);
+
+		await program.blocksPastTTL();
+
+		await program.says(true);
 	});
 
 	it("calls back in the acquirer's context, and loads no preloaded agent", async () => {
@@ -312,18 +397,22 @@ describe("the renewal thread", { ...needsServer, concurrency: 4 }, () => {
 		assert.match(await program.stderr, /^doubledutch: the renewal thread cannot run, .*: Error: denied\n$/);
 	});
 
-	it("is backed up by the event loop if it cannot reach the server, and logs its failures", async () => {
+	it("is backed up by the event loop if it cannot reach the server, and the client says so", async () => {
 		const server = await startServer();
 		const unused = new Server();
+		const why = `cannot reach ${unused.url}: is the server running?`;
 		const program = new Program(unused, `
 			const http = require("node:http"), { request } = http;
 			http.request = (options) => request({ ...options, hostname: "${new URL(server.url).hostname}" });
 			const lines = new Set();
-			const dd = new Client(undefined, { log: { debug: (line) => lines.add(line), warn: console.warn } });
-			await dd.withLock("a", () => sleep(${1.5 * TTL}), { ttl });
-			say([...lines]);`);
+			const warned = Promise.withResolvers();
+			const alive = setInterval(() => {}, 1e6);
+			const dd = new Client(undefined, { log: { debug: (line) => lines.add(line), warn: warned.resolve } });
+			const [warning] = await dd.withLock("a", () => Promise.all([warned.promise, sleep(${1.5 * TTL})]), { ttl });
+			clearInterval(alive);
+			say([lines.has("doubledutch: ${why}"), /only the event loop's renewals succeed.*: (cannot.*)/.exec(warning)?.[1]]);`);
 
-		await program.says([`doubledutch: cannot reach ${unused.url}: is the server running?`]);
+		await program.says([true, why]);
 		await server.assertNoExpiry();
 	});
 });

@@ -13,12 +13,6 @@
 //   3.1 s C responds, and the call aborts the attempt at A. A may still carry that attempt out, so
 //         the result says `mayHaveApplied`. Had A responded first, its response would have counted.
 //
-// An overloaded cluster may serve renewals only on connections that are already open. So a renewal
-// goes to the endpoint that served the last one while a connection is idle there, and its timeout
-// spares the connections that have had a response since it was sent. For example, two leases are due
-// at once. The first gets the idle connection and its response, while the second connects and times
-// out. It then retries on the first one's connection.
-//
 // endpoints.ts picks the endpoint and its backoff, deadlines.ts computes all time limits, failures.ts
 // says whether a retry can help, and queue-wait.ts delays an attempt during a burst of calls.
 import type { Symptom } from "../transport/burst-warning.js";
@@ -34,6 +28,7 @@ import {
 	type Signal,
 	type Timer,
 	TransportError,
+	type WireOptions,
 	type WireReply,
 } from "../transport/platform.js";
 import { Fields } from "../values/fields.js";
@@ -50,15 +45,11 @@ import type { Outcome, Result } from "./result.js";
 const LINGER = 5_000;
 
 /** The HTTP parts of a request, independent of the endpoint. */
-export interface Message {
+export interface Message extends WireOptions {
 	readonly method: "GET" | "POST" | "DELETE";
 	readonly path: string;
 	readonly body?: object;
 	readonly headers?: Readonly<Record<string, string>>;
-	/** The page may be about to unload. */
-	readonly atUnload?: boolean;
-	/** It succeeds only at a server that has granted its lease, session or claim. */
-	readonly needsLease?: boolean;
 }
 
 /** An idempotent API request, which may be sent several times and to any endpoint. */
@@ -68,8 +59,6 @@ export interface Request extends Message, TimeLimits, QueueOptions {
 	 * which may be long after the call did.
 	 */
 	readonly lateHeaders?: (() => Record<string, string>) | undefined;
-	/** Receives the reason for each failed attempt. */
-	readonly onFailure?: (why: string) => void;
 	/** Whether a 2xx body is DoubleDutch's response to this request. If not, the attempt fails. */
 	readonly accept: (fields: Fields) => boolean;
 	/**
@@ -145,8 +134,8 @@ class Call {
 	readonly #open: Attempt[] = [];
 	/** An attempt that is no longer open may have taken effect. */
 	#mayHaveApplied = false;
-	/** The endpoints that have sent an HTTP response of any kind. */
-	readonly #responders: Endpoint[] = [];
+	/** An endpoint has sent an HTTP response of any kind. */
+	#hasResponse = false;
 	readonly #failures: Failures;
 	/** The last error response that was retried. */
 	#lastProblem: Problem | undefined;
@@ -210,8 +199,7 @@ class Call {
 		const isRetry = !this.#failures.isEmpty();
 		if (isRetry) this.#shortenPoll();
 
-		const picked =
-			this.#pickForRenewal() ?? this.caller.pool.pick((endpoint) => this.#stateOf(endpoint));
+		const picked = this.caller.pool.pick((endpoint) => this.#stateOf(endpoint));
 		// A first attempt is not delayed: the backoff is from another request, whose rejection may
 		// not apply to this one. This one may even be the release that frees an exhausted quota.
 		const pause = isRetry ? this.#deadlines.pause(picked.pause) : 0;
@@ -226,15 +214,6 @@ class Call {
 
 		this.#isPausing = true;
 		this.#setStepTimer(pause, () => this.#launch(picked.to));
-	}
-
-	/** Returns the endpoint of the last renewal, if this is a renewal that should go there. */
-	#pickForRenewal(): { to: Endpoint; pause: number } | undefined {
-		const { platform, pool } = this.caller;
-		const to = pool.renewsAt;
-		if (!to || this.request.lane !== "renewal" || this.#responders.includes(to)) return undefined;
-
-		return platform.hasIdle?.(to.base) ? { to, pause: 0 } : undefined;
 	}
 
 	/** Makes the later attempts of a long poll respond soon. See {@link RETRY_POLL}. */
@@ -337,7 +316,7 @@ class Call {
 			const reply = await caller.send(attempt.to, request, attempt.abort, () => {
 				attempt.mayHaveSent = true;
 			});
-			this.#responders.push(attempt.to);
+			this.#hasResponse = true;
 			const response = await read(reply, request, attempt.to.base, caller.authHint);
 			if (!this.#isOpen(attempt)) return;
 
@@ -363,7 +342,6 @@ class Call {
 		pool.hasMadeContact = true;
 		// An endpoint that responds only after its timeout does not become the preferred one.
 		if (!attempt.stalled) pool.ok(attempt.to);
-		if (this.request.lane === "renewal") pool.renewsAt = attempt.to;
 
 		this.#end({ kind: "success", fields, sent, from: attempt.to });
 	}
@@ -400,7 +378,7 @@ class Call {
 	/** Handles an attempt that got no usable response. */
 	#onTransportError(attempt: Attempt, error: unknown): void {
 		this.#rejection = undefined;
-		this.#closeIdleAfter(attempt);
+		this.caller.platform.closeIdle(attempt.to.base);
 
 		const isCertainlyUnsent = error instanceof TransportError && error.unsent;
 		this.#mayHaveApplied ||= attempt.mayHaveSent && !isCertainlyUnsent;
@@ -409,18 +387,11 @@ class Call {
 		this.#retryUnlessUnderWay();
 	}
 
-	/** Closes the idle connections that are probably as dead as the one of a failed attempt. */
-	#closeIdleAfter({ to, launched }: Attempt): void {
-		const isUnansweredRenewal = this.request.lane === "renewal" && !this.#responders.includes(to);
-		this.caller.platform.closeIdle(to.base, isUnansweredRenewal ? this.#clock.now() - launched : 0);
-	}
-
 	#recordFailure(attempt: Attempt, why: Error, retryAfter: number): void {
 		this.#failures.record(attempt.to, why);
 		this.caller.pool.failed(attempt.to, retryAfter);
 
 		this.caller.debug(why.message);
-		this.request.onFailure?.(why.message);
 	}
 
 	/** Schedules a retry after a failure, unless a newer attempt is scheduled or still has time. */
@@ -438,7 +409,7 @@ class Call {
 		this.#forgetOutdatedRejection();
 		newest.stalled = true;
 		this.caller.pool.stalled(newest.to);
-		this.#closeIdleAfter(newest);
+		this.caller.platform.closeIdle(newest.to.base);
 		this.caller.debug(`${newest.to.base} has not responded; trying another server`);
 		this.#failures.recordTimeout(newest.to);
 	}
@@ -479,7 +450,7 @@ class Call {
 		for (const attempt of this.#open) {
 			// An earlier error explains more than a final attempt that ran out of time.
 			if (!this.#failures.has(attempt.to)) this.#failures.recordTimeout(attempt.to);
-			this.#closeIdleAfter(attempt);
+			this.caller.platform.closeIdle(attempt.to.base);
 		}
 
 		this.#forgetOutdatedRejection();
@@ -488,7 +459,7 @@ class Call {
 
 	/** Ends a call that is out of time, or that no retry can help. */
 	#giveUp(error: Error): void {
-		if (this.#responders.length === 0 && !this.#allFailedForGood()) {
+		if (!this.#hasResponse && !this.#allFailedForGood()) {
 			this.caller.warnIfBurst("a call got no response");
 		}
 

@@ -1,7 +1,6 @@
-import type { Delegate, RenewalSettings } from "../keeper/delegation.js";
 import { burst, type Symptom, warnIfBurst } from "../transport/burst-warning.js";
 import { installedHooks, redirection } from "../transport/hooks.js";
-import type { Platform, Signal, Timer, WireReply, WireRequest } from "../transport/platform.js";
+import type { Platform, Signal, WireReply, WireRequest } from "../transport/platform.js";
 import { ClosedError } from "../values/errors.js";
 import { type Log, logSafely } from "../values/log.js";
 import { either, onAbort } from "../values/signals.js";
@@ -12,7 +11,13 @@ import type { Result } from "./result.js";
 import type { Waiting } from "./waiting.js";
 
 /** A client's configuration. Times are in milliseconds. */
-export interface Settings extends RenewalSettings {
+export interface Settings {
+	readonly servers: readonly string[];
+	readonly tryTimeout: number;
+	/** Appended to a 401 error, or an empty string. */
+	readonly authHint: string;
+	/** `undefined` derives the margin from the TTL. */
+	readonly margin: number | undefined;
 	/**
 	 * Returns the API key for the next request, or an empty string. `reread` reads its file first.
 	 */
@@ -28,12 +33,6 @@ export interface Settings extends RenewalSettings {
 /** How long a release is retried. */
 const RELEASE_TIMEOUT = 5_000;
 
-/**
- * How often leases are checked against the clock. Timers stop during system suspend, but leases
- * keep expiring.
- */
-const CHECK_INTERVAL = 1_000;
-
 /** How long releases may delay the exit of the process. */
 const EXIT_TIMEOUT = 1_000;
 
@@ -43,12 +42,11 @@ const PROBE_INTERVAL = 5_000;
 /** A request that releases a lease, a session or a queue position. */
 export type ReleaseRequest = Omit<Request, "retryTimeout" | "uselessAfter">;
 
-/** What the client needs from the renewer of a lease. */
+/** What the client needs from a lease that is being renewed. */
 export interface Tracked {
 	/** Describes the lease, if an exit must warn that the application has not released it. */
-	readonly unreleased: string | undefined;
+	unreleased(): string | undefined;
 	onOrderlyExit(): void;
-	checkClock(): void;
 	finish(why: Error): void;
 }
 
@@ -56,16 +54,10 @@ export interface Tracked {
 export class Core implements Caller {
 	readonly pool: Pool;
 	readonly clusterCheck = new ClusterCheck(this);
-	/**
-	 * Lists a session's locks. In the renewal thread, that is another core, so that a listing that
-	 * times out costs the renewals neither their connection nor their endpoint.
-	 */
-	lister: Core = this;
 	readonly #closing = new AbortController();
 	readonly #held = new Set<Tracked>();
 	readonly #background = new Set<Promise<unknown>>();
 	#nextProbe = -Infinity;
-	#checkTimer: Timer | undefined;
 	#disposeOrderlyExit: (() => void) | undefined;
 	/** The requests to send if the process exits now. None of them ends a lease that is in use. */
 	readonly #exitReleases = new Set<() => ReleaseRequest>();
@@ -76,8 +68,6 @@ export class Core implements Caller {
 	constructor(
 		readonly platform: Platform,
 		readonly settings: Settings,
-		/** Only Node has a renewal thread. */
-		readonly delegate?: Delegate,
 	) {
 		this.pool = new Pool(platform, settings.servers);
 	}
@@ -217,8 +207,10 @@ export class Core implements Caller {
 			url: (testServer ?? to.base) + request.path,
 			headers: Object.assign(headers, request.headers),
 			body: request.body && JSON.stringify(request.body),
-			atUnload: request.atUnload ?? false,
-			needsLease: request.needsLease ?? false,
+			atUnload: request.atUnload,
+			needsLease: request.needsLease,
+			findsLease: request.findsLease,
+			isBackground: request.isBackground,
 			onSend,
 		};
 	}
@@ -302,7 +294,7 @@ export class Core implements Caller {
 	/** Keeps the exit hook installed while there is anything to abort or release. */
 	#updateExitHook(): void {
 		if (this.#exitReleases.size + this.#held.size > 0) {
-			this.#disposeAbruptExit ??= this.platform.onAbruptExit({
+			this.#disposeAbruptExit ??= this.platform.onAbruptExit?.({
 				requests: () => this.#requestsAtExit(),
 				abandonLeases: () => this.#abandonLeases(),
 			});
@@ -322,7 +314,7 @@ export class Core implements Caller {
 	 */
 	#abandonLeases(): void {
 		const leases = [...this.#held];
-		const [first, ...others] = leases.flatMap((lease) => lease.unreleased ?? []);
+		const [first, ...others] = leases.flatMap((lease) => lease.unreleased() ?? []);
 		if (first && !installedHooks()) {
 			const more = others.length > 0 ? `, and ${others.length} more` : "";
 			this.warn(
@@ -350,7 +342,7 @@ export class Core implements Caller {
 		this.#background.add(done);
 	}
 
-	/** Tracks a lease, to check it periodically and to end it when the client is closed. */
+	/** Tracks a lease, to end it when the client is closed or the process exits. */
 	track(lease: Tracked): void {
 		this.#held.add(lease);
 		this.#updateExitHook();
@@ -360,8 +352,6 @@ export class Core implements Caller {
 				for (const held of [...this.#held]) held.onOrderlyExit();
 			});
 		}
-
-		if (!this.#checkTimer) this.#scheduleCheck();
 	}
 
 	untrack(lease: Tracked): void {
@@ -369,21 +359,8 @@ export class Core implements Caller {
 		this.#updateExitHook();
 		if (this.#held.size > 0) return;
 
-		this.#checkTimer?.cancel();
-		this.#checkTimer = undefined;
 		this.#disposeOrderlyExit?.();
 		this.#disposeOrderlyExit = undefined;
-	}
-
-	#scheduleCheck(): void {
-		this.#checkTimer = this.platform.after(
-			CHECK_INTERVAL,
-			() => {
-				this.#scheduleCheck();
-				for (const lease of [...this.#held]) lease.checkClock();
-			},
-			true,
-		);
 	}
 
 	async close(): Promise<void> {
@@ -397,5 +374,7 @@ export class Core implements Caller {
 		// More background work may start during each wait.
 		while (this.#background.size > 0) await Promise.all(this.#background);
 		await this.platform.exitListenersRemoved?.(true);
+
+		for (const { base } of this.pool.all()) this.platform.closeIdle(base);
 	}
 }

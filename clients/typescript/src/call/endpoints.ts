@@ -43,17 +43,15 @@ export class Pool {
 	readonly #platform: Platform;
 	readonly #endpoints: readonly Endpoint[];
 	/** The index of the last endpoint that responded. */
-	#preferred: number;
+	preferred: number;
 	/** DoubleDutch has responded at least once, so the configuration is known to work. */
 	hasMadeContact = false;
-	/** The endpoint that served the last renewal. */
-	renewsAt: Endpoint | undefined;
 
 	/** Starts at a random endpoint, to spread clients over the cluster. */
 	constructor(platform: Platform, bases: readonly string[]) {
 		this.#platform = platform;
 		this.#endpoints = bases.map((base) => ({ base, failures: 0, badUntil: 0, avoidUntil: 0 }));
-		this.#preferred = Math.floor(platform.random() * bases.length);
+		this.preferred = Math.floor(platform.random() * bases.length);
 	}
 
 	get size(): number {
@@ -62,10 +60,7 @@ export class Pool {
 
 	/** Returns all endpoints, starting with the preferred one. */
 	all(): Endpoint[] {
-		return [
-			...this.#endpoints.slice(this.#preferred),
-			...this.#endpoints.slice(0, this.#preferred),
-		];
+		return [...this.#endpoints.slice(this.preferred), ...this.#endpoints.slice(0, this.preferred)];
 	}
 
 	/** Returns the endpoint to try next, and how long to wait first. */
@@ -92,7 +87,7 @@ export class Pool {
 		endpoint.avoidUntil = 0;
 
 		this.hasMadeContact = true;
-		this.#preferred = this.#endpoints.indexOf(endpoint);
+		this.preferred = this.#endpoints.indexOf(endpoint);
 	}
 
 	/** Records a failure, with the delay from a Retry-After header if there was one. */

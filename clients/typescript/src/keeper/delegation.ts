@@ -1,54 +1,21 @@
-// What a renewer and the renewal thread tell each other. node/keeper/thread.ts has the rule.
-// All times are in milliseconds, on the clock of the application's client.
-import type { Problem } from "../values/problem.js";
-import type { Subject } from "./renewal.js";
+// What the application and the renewal thread tell each other. node/keeper/thread.ts has the rule.
+import type { Core } from "../call/core.js";
+import type { News } from "./renewable.js";
+import type { Subject } from "./subject.js";
+import type { Timing } from "./timing.js";
 
-/** The state from which the thread renews a lease, session or task claim. */
-export interface Timing {
-	/** When this state was read. */
-	readonly now: number;
-	readonly ttl: number;
-	/** When the current TTL started, at the earliest. */
-	readonly renewed: number;
-	readonly validUntil: number;
-	/** When the maximum holding time ends the lease, if there is one. */
-	readonly holdEnd: number | undefined;
-	/** The lease has been renewed at least once. */
-	readonly confirmed: boolean;
-}
-
-/** What the thread is to do for one lease. */
+/** What the thread is to do for one lease. `now` is when its timing was read. */
 export type Assignment =
-	| { readonly subject: Subject; readonly timing: Timing }
+	| { readonly subject: Subject; readonly timing: Timing; readonly now: number }
 	/** A lock in the session with this delegation's ID. The thread checks that it is still held. */
-	| { readonly subject: Subject; readonly session: number };
-
-/** What a renewer has learned from the servers. `response` and `ask` are parsed JSON. */
-export type News =
-	| { readonly kind: "renewed"; readonly sent: number; readonly response: unknown }
-	| { readonly kind: "failed"; readonly why: string }
-	| { readonly kind: "lost"; readonly problem: Problem }
-	/** The pending request to release a lock in a session, or `undefined` if there is none. */
-	| { readonly kind: "listed"; readonly ask: unknown };
-
-/** The settings of a client that its renewals depend on. */
-export interface RenewalSettings {
-	readonly servers: readonly string[];
-	readonly tryTimeout: number;
-	/** Appended to a 401 error, or an empty string. */
-	readonly authHint: string;
-	/** `undefined` derives the margin from the TTL. */
-	readonly margin: number | undefined;
-}
+	| { readonly subject: Subject; readonly token: number; readonly session: number };
 
 /** What the thread needs from a client. */
-export interface DelegatingClient {
-	readonly settings: RenewalSettings & { readonly apiKey: () => string };
-	debug(message: string): void;
-	warn(message: string): void;
+export interface DelegatingClient extends Pick<Core, "settings" | "pool" | "debug" | "warn"> {
+	warnOfRoute(warning: string): void;
 }
 
-/** What the thread needs from the renewer of a lease. */
+/** What the thread needs from a lease. */
 export interface DelegatedLease {
 	assignment(): Assignment;
 	/** Called in the application's event loop when there is news to take. */
@@ -58,17 +25,28 @@ export interface DelegatedLease {
 /** One lease in the renewal thread. */
 export interface Delegation {
 	readonly id: number;
-	/** Whether a thread is running, unless all of its renewals have failed. */
-	readonly isActive: boolean;
-	/** Whether the thread has recently renewed many leases, of any client. */
-	isMakingProgress(): boolean;
 	/** Sends the current assignment. It arrives even if the event loop is blocked from now on. */
 	update(): void;
-	/** Returns the news since the last call, oldest first. It needs no turn of the event loop. */
+	/** Returns the news that has been received since the last call, oldest first. */
 	takeNews(): readonly News[];
+	/** Calls `callback` in a microtask, and in the asynchronous context of the lease's acquirer. */
+	defer(callback: () => void): void;
 	/** Ends the thread's renewals. */
 	end(): void;
 }
 
-/** Gives a lease to the renewal thread. */
-export type Delegate = (client: DelegatingClient, lease: DelegatedLease) => Delegation;
+/** One client's share of the renewal thread. */
+export interface Delegate {
+	/** Whether a thread is running, unless all of its requests for this client have failed. */
+	readonly isActive: boolean;
+	/** Gives a lease to the thread. */
+	add(lease: DelegatedLease): Delegation;
+	/** Receives the thread's news, which needs no turn of the event loop. */
+	receive(): void;
+	/** Records that the event loop's keeper has renewed something at this time. */
+	recordOwnRenewal(now: number): void;
+	/** Ends the thread's requests for this client, and closes their connections. */
+	close(): void;
+}
+
+export type NewDelegate = (client: DelegatingClient) => Delegate;

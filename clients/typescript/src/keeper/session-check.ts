@@ -1,19 +1,15 @@
 import type { Core } from "../call/core.js";
 import { type Fields, having } from "../values/fields.js";
-import { meansLost, type Problem } from "../values/problem.js";
-import { renewal, type Subject } from "./renewal.js";
+import { meansLost } from "../values/problem.js";
+import type { News } from "./renewable.js";
+import { pathOf, renewAlone, type Subject } from "./subject.js";
 
-/** A session, or one of its locks. */
-interface Checked {
+/** A lock in a session. */
+export interface SessionLock {
 	readonly subject: Subject;
-	/** Aborts when it ends. */
-	readonly signal: AbortSignal;
-}
-
-interface CheckedLock extends Checked {
-	/** The session still holds the lock. `ask` is the pending request to release it, if any. */
-	recordListing(ask: Fields | undefined): void;
-	recordLoss(problem: Problem): void;
+	/** The fencing token, by which the session lists it. */
+	readonly token: number;
+	apply(news: News): void;
 }
 
 /**
@@ -24,48 +20,82 @@ interface CheckedLock extends Checked {
  * outlasts any delay that the session itself survives.
  */
 export class SessionCheck {
+	readonly locks = new Set<SessionLock>();
 	readonly #core: Core;
-	readonly #session: Checked & { readonly ttl: number };
+	readonly #session: Subject;
+	readonly #ended = new AbortController();
 	/** When the newest listing of the session's locks was requested. */
 	#listed = -Infinity;
 
-	constructor(core: Core, session: Checked & { readonly ttl: number }) {
+	constructor(core: Core, session: Subject) {
 		this.#core = core;
 		this.#session = session;
 	}
 
-	async run(held: readonly CheckedLock[]): Promise<void> {
-		const { subject, ttl, signal } = this.#session;
-		const result = await this.#core.lister.call(
+	/** Ends the checks in progress. */
+	end(): void {
+		this.#ended.abort();
+	}
+
+	async run(ttl: number): Promise<void> {
+		const held = [...this.locks];
+		if (held.length === 0) return;
+
+		const result = await this.#core.call(
 			{
 				method: "GET",
-				path: subject.path,
+				path: pathOf(this.#session),
 				needsLease: true,
 				retryTimeout: ttl,
 				accept: having("locks"),
 			},
-			signal,
+			this.#ended.signal,
 		);
 
 		// An older listing could bring back a release request that has been replaced.
 		if (result.kind !== "success" || result.sent < this.#listed) return;
 		this.#listed = result.sent;
 
-		// The server truncates a long listing, and a lock that is missing from it then means nothing.
 		const listed = result.fields.objects("locks");
-		const isComplete = result.fields.number("key_count") <= listed.length;
-		for (const lock of held) {
-			const { token } = lock.subject;
-			const entry = listed.find((one) => one.flag("held") && one.number("token") === token);
-			if (entry) lock.recordListing(entry.object("asked"));
-			else if (isComplete) await this.#probe(lock);
+		const missing = compare(held, listed);
+
+		// The server truncates a long listing, and a lock that is missing from it then means nothing.
+		if (result.fields.number("key_count") > listed.length) return;
+		for (const lock of missing) {
+			if (this.locks.has(lock)) await this.#probe(lock, ttl);
 		}
 	}
 
 	/** Checks one lock by its lock key. Only this is conclusive, as the listing may be outdated. */
-	async #probe(lock: CheckedLock): Promise<void> {
-		const uselessAfter = this.#core.platform.now() + this.#session.ttl;
-		const result = await renewal(this.#core, lock.subject, { uselessAfter, signal: lock.signal });
-		if (result.kind === "rejected" && meansLost(result.problem)) lock.recordLoss(result.problem);
+	async #probe(lock: SessionLock, ttl: number): Promise<void> {
+		const limits = { uselessAfter: this.#core.platform.now() + ttl, signal: this.#ended.signal };
+		const result = await renewAlone(this.#core, lock.subject, limits);
+		if (result.kind === "rejected" && meansLost(result.problem)) {
+			lock.apply({ kind: "lost", problem: result.problem });
+		}
 	}
+}
+
+/**
+ * Tells the listed locks of their release requests, and returns the locks that may be lost.
+ *
+ * The listing has no lock keys, and leases can share a fencing token, so they must be counted. For
+ * example, the session holds {a, b} and has reentered a. If b is force-released, the fencing token is
+ * still listed, but only once.
+ */
+function compare(held: readonly SessionLock[], listed: readonly Fields[]): SessionLock[] {
+	const missing = new Map<number, number>();
+	for (const { token } of held) missing.set(token, (missing.get(token) ?? 0) + 1);
+
+	const asks = new Map<number, unknown>();
+	for (const entry of listed.filter((one) => one.flag("held"))) {
+		const token = entry.number("token");
+		missing.set(token, (missing.get(token) ?? 0) - 1);
+		asks.set(token, entry.object("asked")?.raw ?? asks.get(token));
+	}
+
+	for (const lock of held) {
+		if (asks.has(lock.token)) lock.apply({ kind: "listed", ask: asks.get(lock.token) });
+	}
+	return held.filter(({ token }) => (missing.get(token) ?? 0) > 0);
 }

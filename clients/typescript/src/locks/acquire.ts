@@ -8,7 +8,7 @@
 // lock. Without that release, it would have to wait for the whole TTL of 30 s. A lock in a session
 // would never expire at all, so there the session keeps retrying a release that has failed.
 import type { Request } from "../call/call.js";
-import type { Core, ReleaseRequest } from "../call/core.js";
+import type { ReleaseRequest } from "../call/core.js";
 import {
 	errorOf,
 	type Failure,
@@ -17,6 +17,7 @@ import {
 	type Success,
 } from "../call/result.js";
 import { Waiting } from "../call/waiting.js";
+import type { RenewingCore } from "../keeper/renewing-core.js";
 import { installedHooks, type Losable } from "../transport/hooks.js";
 import { LeaseLostError, RefusedError } from "../values/errors.js";
 import type { Fields } from "../values/fields.js";
@@ -67,7 +68,7 @@ type MultiField = "names" | "any";
  * unless the caller supplied the lock key.
  */
 export async function acquire(
-	core: Core,
+	core: RenewingCore,
 	wants: readonly Want[],
 	multi: MultiField | undefined,
 	options: AcquireOptions,
@@ -104,9 +105,9 @@ export async function acquire(
 }
 
 /** Returns the handle by which a test breaks a lease. */
-function losable({ names, token, renewer }: Lease): Losable {
+function losable({ names, token, renewal }: Lease): Losable {
 	const why = `${describe(names)} is lost: the test has broken it.`;
-	return { names, token, lose: () => renewer.finish(new LeaseLostError("broken", why)) };
+	return { names, token, lose: () => renewal.finish(new LeaseLostError("broken", why)) };
 }
 
 function checkNoSessionOption(options: AcquireOptions): void {
@@ -134,7 +135,7 @@ function checkNoSessionOption(options: AcquireOptions): void {
  * | Any other failure, such as an outage or a cancellation | As before |
  */
 class Acquisition {
-	readonly #core: Core;
+	readonly #core: RenewingCore;
 	readonly #options: AcquireOptions;
 	readonly #session: ParentSession | undefined;
 	readonly #names: readonly string[];
@@ -158,7 +159,7 @@ class Acquisition {
 	#restarts = 0;
 
 	constructor(
-		core: Core,
+		core: RenewingCore,
 		wants: readonly Want[],
 		multi: MultiField | undefined,
 		options: AcquireOptions,
@@ -192,7 +193,7 @@ class Acquisition {
 			...requestFieldsOf(options),
 		};
 
-		this.#waiting = new Waiting(core.platform, session?.renewer.ttl ?? ttl ?? DEFAULT_TTL, wait);
+		this.#waiting = new Waiting(core.platform, session?.renewal.timing.ttl ?? ttl ?? DEFAULT_TTL, wait);
 		this.#key = checkedKey(options.key) ?? makeKey(core.platform);
 		this.#isCallersKey = options.key !== undefined;
 	}
@@ -293,10 +294,9 @@ class Acquisition {
 			await this.#core.clusterCheck.check(from);
 			if (session) {
 				session.check();
-				lease.renewer.attachToParent();
+				lease.renewal.joinSession();
 			} else {
-				lease.renewer.acknowledge(sent, fields);
-				await lease.renewer.start(signal, this.#maxHold);
+				await lease.keep(sent, fields, signal, this.#maxHold);
 			}
 			return lease;
 		} catch (error) {
@@ -382,7 +382,7 @@ export function placeOf(fields: Fields): Place {
  * lost.
  */
 async function releaseAbandoned(
-	core: Core,
+	core: RenewingCore,
 	request: ReleaseRequest,
 	attemptsEnded: Promise<unknown>,
 ): Promise<Result> {

@@ -1,8 +1,9 @@
 import type { Request } from "../call/call.js";
-import type { Core, ReleaseRequest } from "../call/core.js";
+import type { ReleaseRequest } from "../call/core.js";
 import { errorOf, rejectionOf, type Result } from "../call/result.js";
-import type { Subject } from "../keeper/renewal.js";
-import { Renewer } from "../keeper/renewer.js";
+import { Renewal } from "../keeper/renewal.js";
+import type { RenewingCore } from "../keeper/renewing-core.js";
+import type { Validity } from "../keeper/validity.js";
 import type { Platform, Timer } from "../transport/platform.js";
 import { invalid, LeaseLostError, LeaseReleasedError } from "../values/errors.js";
 import type { Fields } from "../values/fields.js";
@@ -21,15 +22,47 @@ export const asyncDispose: typeof Symbol.asyncDispose =
 /** A resource that is renewed in the background: a lease, a session or a task claim. */
 export abstract class Kept {
 	/** @internal */
-	declare protected readonly core: Core;
+	declare protected readonly core: RenewingCore;
 	/** @internal */
-	declare readonly renewer: Renewer;
+	declare readonly renewal: Renewal;
 
 	/** @internal */
-	protected constructor(core: Core, renewer: Renewer) {
+	protected constructor(core: RenewingCore, renewal: Renewal) {
 		// Not enumerable, so that logging a lease does not expose the API key.
-		Object.defineProperties(this, { core: { value: core }, renewer: { value: renewer } });
+		Object.defineProperties(this, { core: { value: core }, renewal: { value: renewal } });
 	}
+
+	/** @internal */
+	get validity(): Validity {
+		return this.renewal.validity;
+	}
+
+	/**
+	 * Starts the renewals of a grant whose request was sent at `sent`. If this throws, the caller must
+	 * release the grant.
+	 *
+	 * @internal
+	 */
+	keep(
+		sent: number,
+		grant: Fields,
+		signal: AbortSignal | undefined,
+		maxHold: number,
+	): Promise<void> {
+		const { renewal, validity } = this;
+		renewal.acknowledge(sent, grant);
+		return renewal.start(signal, maxHold, {
+			unreleased: () => (this.needsRelease() && !validity.endReason() ? validity.what : undefined),
+			onOrderlyExit: () => this.onOrderlyExit(),
+			finish: (why) => renewal.finish(why),
+		});
+	}
+
+	/** Returns whether an exit without a release deserves a warning. @internal */
+	protected abstract needsRelease(): boolean;
+
+	/** Gives it up, because a browser's page is closing. @internal */
+	protected abstract onOrderlyExit(): void;
 
 	/**
 	 * Aborts when the lease is lost (with a {@link LeaseLostError} as its reason) or released. Pass it
@@ -42,42 +75,59 @@ export abstract class Kept {
 	 * are called at such a read, or else when the event loop runs again.
 	 */
 	get signal(): AbortSignal {
-		return checkOnRead(this.renewer.signal, () => this.renewer.endReason());
+		return checkOnRead(this.validity.signal, () => this.validity.endReason());
 	}
 
 	/** Returns a signal for the work, which also aborts when the caller's does. @internal */
 	signalWith(other: AbortSignal | undefined): ReturnType<typeof either> {
 		const both = either(other, this.signal);
-		checkOnRead(both.signal, () => this.renewer.endReason());
+		checkOnRead(both.signal, () => this.validity.endReason());
 		return both;
 	}
 
 	/** Whether the lease is valid now. This sends no request. */
 	get held(): boolean {
-		return this.renewer.endReason() === undefined;
+		return this.validity.endReason() === undefined;
 	}
 
 	/** The milliseconds until the lease ends if no renewal succeeds; 0 if it has ended. */
 	get remainingMs(): number {
-		return this.renewer.remaining();
+		return this.validity.remaining();
 	}
 
 	/**
 	 * Throws if the lease has ended. It sends no request, so call it before each protected step.
 	 */
 	check(): void {
-		this.renewer.check();
+		this.validity.check();
 	}
 }
 
 /** A lease or session, which is held until it is released or lost. */
 export abstract class Held extends Kept implements AsyncDisposable {
 	#released: Promise<void> | undefined;
+	/** The application has supplied or read the secret, so something else can resume or release it. */
+	#mayBePassedOn: boolean;
 
 	/** @internal */
-	protected constructor(core: Core, renewer: Renewer) {
-		super(core, renewer);
-		renewer.onOrderlyExit = () => void this.#releaseOnce(true).catch(() => undefined);
+	protected constructor(core: RenewingCore, renewal: Renewal, isCallersKey: boolean) {
+		super(core, renewal);
+		this.#mayBePassedOn = isCallersKey;
+	}
+
+	/** Records that the application has read the secret. @internal */
+	protected markPassedOn(): void {
+		this.#mayBePassedOn = true;
+	}
+
+	/** @internal */
+	protected override needsRelease(): boolean {
+		return !this.#mayBePassedOn;
+	}
+
+	/** @internal */
+	protected override onOrderlyExit(): void {
+		void this.#releaseOnce(true).catch(() => undefined);
 	}
 
 	/**
@@ -123,7 +173,7 @@ export abstract class Held extends Kept implements AsyncDisposable {
 	/** Marks the lease as ended by something other than `release`. @internal */
 	protected markEnded(): void {
 		this.#released = Promise.resolve();
-		this.renewer.release();
+		this.renewal.release();
 	}
 
 	#releaseOnce(atUnload: boolean): Promise<void> {
@@ -132,7 +182,7 @@ export abstract class Held extends Kept implements AsyncDisposable {
 	}
 
 	async #end(atUnload: boolean): Promise<void> {
-		const endReason = this.renewer.release();
+		const endReason = this.renewal.release();
 		if (endReason instanceof LeaseReleasedError) return; // already released with its session
 
 		// Even a lost lease is released, because the server may still hold it.
@@ -154,7 +204,7 @@ export abstract class Held extends Kept implements AsyncDisposable {
 	 * That is no loss: the lease outlasted the work, and the lock is free.
 	 */
 	#expiredInQueue(result: Result): boolean {
-		return result.wasQueued && this.renewer.isPastTTL && foundNoLease(result);
+		return result.wasQueued && this.validity.isPastTTL && foundNoLease(result);
 	}
 }
 
@@ -171,7 +221,7 @@ function keepAlive(platform: Platform): () => void {
 /** What a lease needs from the session that holds it. */
 export interface ParentSession {
 	readonly ownId: string;
-	readonly renewer: Renewer;
+	readonly renewal: Renewal;
 	readonly unconfirmed: UnconfirmedReleases;
 	check(): void;
 	nextSequence(): Record<string, string>;
@@ -208,16 +258,16 @@ export class Lease extends Held {
 	readonly #usage: Usage;
 
 	/** @internal */
-	constructor(core: Core, grant: Grant) {
+	constructor(core: RenewingCore, grant: Grant) {
 		const { locks, key, fields, session, isCallersKey } = grant;
 		const names = [...locks.keys()];
 		const token = fields.number("token");
 
-		const subject: Subject = { kind: "lease", path: lockPath(names[0] ?? ""), key, token };
-		super(core, new Renewer(core, `${describe(names)}, token ${token}`, subject, session?.renewer));
+		const what = `${describe(names)}, token ${token}`;
+		const membership = session && { session: session.renewal, token };
+		super(core, new Renewal(core, what, { lock: names[0] ?? "", key }, membership), isCallersKey);
 
-		this.renewer.needsRelease = !isCallersKey;
-		this.renewer.onAsked = grant.onAsked;
+		this.renewal.onAsked = grant.onAsked;
 		this.names = names;
 		this.token = token;
 		this.waitedMs = fields.ms("waited");
@@ -267,13 +317,13 @@ export class Lease extends Held {
 
 	/** The lock key: the secret that proves ownership. Anyone who has it can renew and release. */
 	get key(): string {
-		this.renewer.needsRelease = false; // the application may pass the lease on
+		this.markPassedOn();
 		return this.#key;
 	}
 
 	/** The pending request to release the lock, as of the last renewal. */
 	get asked(): Ask | undefined {
-		return this.renewer.asked;
+		return this.renewal.asked;
 	}
 
 	/**
@@ -289,7 +339,7 @@ export class Lease extends Held {
 	async handOver(to: string): Promise<void> {
 		this.check();
 
-		const retryPolicy = this.core.retryPolicy((this.#session?.renewer ?? this.renewer).ttl);
+		const retryPolicy = this.core.retryPolicy((this.#session?.renewal ?? this.renewal).timing.ttl);
 		const request: Request = {
 			method: "POST",
 			path: `${lockPath(this.name)}/handover`,
@@ -299,7 +349,7 @@ export class Lease extends Held {
 			accept: isReleased,
 		};
 
-		this.renewer.handingOver = true;
+		this.renewal.handingOver = true;
 		const result = await this.core.call(request);
 		if (result.kind === "success" || endedByEarlierAttempt(result)) {
 			this.markEnded();
@@ -308,14 +358,14 @@ export class Lease extends Held {
 		}
 
 		if (result.kind === "rejected" && meansLost(result.problem)) {
-			this.renewer.recordLoss(result.problem);
+			this.renewal.apply({ kind: "lost", problem: result.problem });
 		}
-		this.renewer.handingOver = false;
+		this.renewal.handingOver = false;
 
 		// An attempt without a response may have found a successor, or may still find one.
 		if (this.held && result.mayHaveApplied) {
 			const why = `${describe(this.names)} is lost: it may have been handed over.`;
-			this.renewer.finish(new LeaseLostError("handover_unconfirmed", why));
+			this.renewal.finish(new LeaseLostError("handover_unconfirmed", why));
 		}
 		throw errorOf(`hand ${describe(this.names)} over to ${quote(to)}`, result);
 	}

@@ -1,8 +1,8 @@
 /* eslint-disable prefer-rest-params -- a rest parameter would let the compiler accept a callback */
 import type { Request } from "../call/call.js";
-import type { Core } from "../call/core.js";
 import { errorOf, type Result } from "../call/result.js";
-import { Renewer } from "../keeper/renewer.js";
+import { Renewal } from "../keeper/renewal.js";
+import type { RenewingCore } from "../keeper/renewing-core.js";
 import { HeldError } from "../values/errors.js";
 import { having } from "../values/fields.js";
 import { checkNoCallback } from "../values/misuse.js";
@@ -19,7 +19,7 @@ import {
 	type Want,
 } from "../values/options.js";
 import { checkSpelling } from "../values/spelling.js";
-import { makeKey, milliseconds } from "../values/values.js";
+import { makeKey, milliseconds, sessionPath } from "../values/values.js";
 import { acquire, DEFAULT_TTL } from "./acquire.js";
 import { Held, type Lease } from "./lease.js";
 import { UnconfirmedReleases } from "./unconfirmed.js";
@@ -51,17 +51,16 @@ export class Session extends Held {
 	readonly #unconfirmed = new UnconfirmedReleases(() => this.core.platform.now());
 
 	/** @internal */
-	constructor(core: Core, id: string, isCallersKey: boolean) {
-		super(core, new Renewer(core, "the session", { kind: "session", path: `/v1/sessions/${id}` }));
+	constructor(core: RenewingCore, id: string, isCallersKey: boolean) {
+		super(core, new Renewal(core, "the session", { session: id }), isCallersKey);
 
-		this.renewer.onRenewed = () => void this.#unconfirmed.retry(this.signal);
-		this.renewer.needsRelease = !isCallersKey;
+		this.renewal.onRenewed = () => void this.#unconfirmed.retry(this.signal);
 		this.#id = id;
 		this.#isCallersKey = isCallersKey;
 	}
 
 	/** @internal */
-	static async open(core: Core, options: SessionOptions): Promise<Session> {
+	static async open(core: RenewingCore, options: SessionOptions): Promise<Session> {
 		checkSpelling("session", options);
 
 		const id = checkedKey(options.key) ?? makeKey(core.platform);
@@ -86,8 +85,7 @@ export class Session extends Held {
 		try {
 			if (result.kind !== "success") throw errorOf("open a session", result);
 			await core.clusterCheck.check(result.from);
-			session.renewer.acknowledge(result.sent, result.fields);
-			await session.renewer.start(options.signal, maxHold);
+			await session.keep(result.sent, result.fields, options.signal, maxHold);
 		} catch (error) {
 			if (!options.key && (result.kind === "success" || result.mayHaveApplied)) {
 				core.background(() => session.sendRelease(false));
@@ -99,7 +97,7 @@ export class Session extends Held {
 
 	/** The session ID, which is a secret. */
 	get id(): string {
-		this.renewer.needsRelease = false; // the application may pass the session on
+		this.markPassedOn();
 		return this.#id;
 	}
 
@@ -144,16 +142,11 @@ export class Session extends Held {
 		return "the session";
 	}
 
-	/** The path contains the secret session ID, so it must not be logged. */
-	get #path(): string {
-		return this.renewer.subject.path;
-	}
-
 	/** @internal */
 	protected override sendRelease(atUnload: boolean): Promise<Result> {
 		return this.core.sendRelease({
 			method: "DELETE",
-			path: this.#path,
+			path: sessionPath(this.#id),
 			atUnload,
 			accept: having("released"),
 		});

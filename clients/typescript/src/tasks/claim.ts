@@ -1,8 +1,9 @@
 import type { Request } from "../call/call.js";
-import type { Core, ReleaseRequest } from "../call/core.js";
+import type { ReleaseRequest } from "../call/core.js";
 import { errorOf, rejectionOf, type Result } from "../call/result.js";
-import { renewal, type Subject } from "../keeper/renewal.js";
-import { Renewer } from "../keeper/renewer.js";
+import { Renewal } from "../keeper/renewal.js";
+import type { RenewingCore } from "../keeper/renewing-core.js";
+import { renewAlone } from "../keeper/subject.js";
 import { DEFAULT_TTL } from "../locks/acquire.js";
 import { Kept, releaseRequest } from "../locks/lease.js";
 import { type Fields, having } from "../values/fields.js";
@@ -35,17 +36,15 @@ export class Claim extends Kept {
 	/** The period of this scheduled run. */
 	readonly slot: Slot | undefined;
 	readonly #key: string;
+	/** The caller has supplied the key, and may resume the claim in another page. */
+	readonly #isCallersKey: boolean;
 	/** Unset until the function starts, so that the client's own checks before that do not count. */
 	#heard: Heard | undefined;
 	#hasSucceeded = false;
 
 	/** @internal */
-	constructor(core: Core, name: string, key: string, fields: Fields, isCallersKey: boolean) {
-		const subject: Subject = { kind: "claim", path: taskPath(name), key };
-		super(core, new Renewer(core, describeTask(name), subject));
-
-		// A caller that has supplied the key may resume the claim in another page.
-		if (!isCallersKey) this.renewer.onOrderlyExit = () => this.#releaseAtUnload();
+	constructor(core: RenewingCore, name: string, key: string, fields: Fields, isCallersKey: boolean) {
+		super(core, new Renewal(core, describeTask(name), { task: name, key }));
 
 		const slot = fields.object("slot");
 		this.name = name;
@@ -54,6 +53,7 @@ export class Claim extends Kept {
 		this.lastError = fields.text("error");
 		this.slot = slot && slotOf(slot);
 		this.#key = key;
+		this.#isCallersKey = isCallersKey;
 	}
 
 	/** The claim's secret key. Anyone who has it can renew, complete and fail the claim. */
@@ -83,7 +83,7 @@ export class Claim extends Kept {
 
 	/** Returns why the claim has ended, if it has, and records that the function learns of that. */
 	#showEnd(): Error | undefined {
-		const reason = this.renewer.endReason();
+		const reason = this.validity.endReason();
 		this.#heard?.addEnd(reason);
 		return reason;
 	}
@@ -101,9 +101,9 @@ export class Claim extends Kept {
 	 */
 	async perform(work: Work, source: AbortSignal): Promise<unknown> {
 		const heard = new Heard();
-		const signal = heard.signalFor(work, source, () => this.renewer.endReason());
+		const signal = heard.signalFor(work, source, () => this.validity.endReason());
 		this.#heard = heard;
-		this.renewer.isWorking = true;
+		this.renewal.isWorking = true;
 
 		const result = await work(this, signal);
 		heard.throwIfToldToStop();
@@ -122,22 +122,22 @@ export class Claim extends Kept {
 	async progress(text: string): Promise<void> {
 		this.check();
 
-		const result = await renewal(this.core, this.renewer.subject, {
-			uselessAfter: this.renewer.validUntil,
+		const result = await renewAlone(this.core, this.renewal.subject, {
+			uselessAfter: this.renewal.timing.validUntil,
 			signal: super.signal,
 			fields: { progress: clip(text) },
 		});
 
 		// Once the final report has begun, it may be what ended the claim. Only its response tells.
-		if (result.kind === "rejected" && meansLost(result.problem) && !this.renewer.isReporting) {
-			this.renewer.finish(rejectionOf(`${describeTask(this.name)} is lost`, result.problem));
+		if (result.kind === "rejected" && meansLost(result.problem) && !this.renewal.isReporting) {
+			this.renewal.finish(rejectionOf(`${describeTask(this.name)} is lost`, result.problem));
 		}
 		if (result.kind !== "success") {
 			this.#showEnd();
 			throw errorOf(`report the progress of ${describeTask(this.name)}`, result);
 		}
 
-		this.renewer.extend(result.sent, result.fields);
+		this.renewal.extend(result.sent, result.fields);
 	}
 
 	/**
@@ -151,15 +151,15 @@ export class Claim extends Kept {
 		try {
 			for (;;) {
 				both.signal.throwIfAborted();
-				const result = await renewal(this.core, this.renewer.subject, {
-					uselessAfter: this.renewer.validUntil,
+				const result = await renewAlone(this.core, this.renewal.subject, {
+					uselessAfter: this.renewal.timing.validUntil,
 					signal: both.signal,
 					fields: { start: true },
 				});
 
 				if (result.kind === "rejected") throw errorOf(describeTask(this.name), result);
 				if (result.kind === "success") {
-					this.renewer.extend(result.sent, result.fields);
+					this.renewal.extend(result.sent, result.fields);
 					return;
 				}
 			}
@@ -193,7 +193,7 @@ export class Claim extends Kept {
 
 	/** Even a client that retries for ever gives up a report, because its claim is still renewed. */
 	#usualRetryTimeout(): number {
-		const { ttl } = this.renewer;
+		const { ttl } = this.renewal.timing;
 		const { retryTimeout } = this.core.retryPolicy(ttl);
 		return retryTimeout < Infinity ? retryTimeout : Math.max(ttl, DEFAULT_TTL);
 	}
@@ -215,21 +215,27 @@ export class Claim extends Kept {
 			accept: hasStatus,
 		};
 
-		this.renewer.beginReport();
+		this.renewal.beginReport();
 		const unregister = this.core.sendReportAtShutdown(request);
 		try {
-			const authRetryTimeout = this.renewer.ttl;
+			const authRetryTimeout = this.renewal.timing.ttl;
 			return await this.core.call({ ...request, ...limits, authRetryTimeout, lane: "release" });
 		} finally {
 			unregister();
 		}
 	}
 
-	/** Gives up the claim of a page that is closing. The attempt then counts as lost. */
-	#releaseAtUnload(): void {
-		if (this.renewer.isReporting) return; // the release could overtake the report
+	/** @internal */
+	protected override needsRelease(): boolean {
+		return false; // the application has no way to release a claim
+	}
 
-		this.renewer.release();
+	/** Gives up the claim of a page that is closing. The attempt then counts as lost. @internal */
+	protected override onOrderlyExit(): void {
+		if (this.#isCallersKey) return;
+		if (this.renewal.isReporting) return; // the release could overtake the report
+
+		this.renewal.release();
 		void this.core.sendRelease({ ...releaseClaimRequest(this.#key), atUnload: true });
 	}
 }

@@ -1,8 +1,8 @@
 // Asks for a task's claim until the server grants it, or the task has an outcome.
 import type { Request } from "../call/call.js";
-import type { Core } from "../call/core.js";
 import { errorOf, isVerdictOnKey } from "../call/result.js";
 import { Waiting } from "../call/waiting.js";
+import type { RenewingCore } from "../keeper/renewing-core.js";
 import { MAX_RESTARTS, placeOf } from "../locks/acquire.js";
 import { DoubleDutchError } from "../values/errors.js";
 import { checkedKey, maxHoldOf } from "../values/options.js";
@@ -30,7 +30,7 @@ export const ABANDONED = "the claim was abandoned before the work started";
  * started, and the server decides whether another attempt may.
  */
 export async function claimOrOutcome(
-	core: Core,
+	core: RenewingCore,
 	name: string,
 	options: OnceOptions,
 	waiting: Waiting,
@@ -69,7 +69,7 @@ export async function claimOrOutcome(
  * wait. A key that the caller has supplied is never released, because the caller may retry with it.
  */
 async function pollForClaim(
-	core: Core,
+	core: RenewingCore,
 	name: string,
 	key: string,
 	options: OnceOptions,
@@ -124,15 +124,13 @@ async function pollForClaim(
 			waiting.isQueued = true;
 		} else if (fields.text("status") === "claimed") {
 			const claim = new Claim(core, name, key, fields, options.key !== undefined);
-			claim.renewer.acknowledge(sent, fields);
-
 			try {
 				await core.clusterCheck.check(result.from);
 				// The renewals begin first, because another job may block the event loop during `start`.
-				await claim.renewer.start(options.signal, maxHold);
+				await claim.keep(sent, fields, options.signal, maxHold);
 				if (fields.flag("reserved")) await claim.start(options.signal);
 			} catch (error) {
-				claim.renewer.release();
+				claim.renewal.release();
 				abandon(result.attemptsEnded);
 				throw error;
 			}
@@ -160,7 +158,7 @@ async function pollForClaim(
  * even if it is at-most-once.
  */
 function abandonClaim(
-	core: Core,
+	core: RenewingCore,
 	requestsEnded: Promise<unknown>,
 	name: string,
 	key: string,

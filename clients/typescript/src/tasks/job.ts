@@ -7,9 +7,9 @@
 // `stop` cancels neither the claim nor its start. The server counts an attempt from its start, and
 // that attempt may be the only one that the run has.
 import type { Request } from "../call/call.js";
-import type { Core } from "../call/core.js";
 import { errorOf } from "../call/result.js";
 import { Waiting } from "../call/waiting.js";
+import type { RenewingCore } from "../keeper/renewing-core.js";
 import { asyncDispose } from "../locks/lease.js";
 import { installedHooks } from "../transport/hooks.js";
 import {
@@ -55,7 +55,7 @@ const CLAIM_RETRY_TIME = 15_000;
 
 /** A job that `schedule` has started. It keeps a Node process alive until it is stopped. */
 export class Job implements AsyncDisposable {
-	readonly #core: Core;
+	readonly #core: RenewingCore;
 	readonly #jobs: Jobs;
 	readonly #name: string;
 	readonly #work: Work;
@@ -72,7 +72,7 @@ export class Job implements AsyncDisposable {
 	#ended = Promise.resolve();
 
 	/** @internal */
-	private constructor(core: Core, jobs: Jobs, name: string, work: Work, options: OnceOptions) {
+	private constructor(core: RenewingCore, jobs: Jobs, name: string, work: Work, options: OnceOptions) {
 		this.#core = core;
 		this.#jobs = jobs;
 		this.#name = name;
@@ -91,7 +91,7 @@ export class Job implements AsyncDisposable {
 
 	/** @internal */
 	static async start(
-		core: Core,
+		core: RenewingCore,
 		jobs: Jobs,
 		name: string,
 		work: Work,

@@ -1,5 +1,5 @@
-import type { Core } from "../call/core.js";
 import { Waiting } from "../call/waiting.js";
+import type { RenewingCore } from "../keeper/renewing-core.js";
 import { DEFAULT_TTL } from "../locks/acquire.js";
 import { invalid, NotDoneError, ResultNotKeptError } from "../values/errors.js";
 import { either } from "../values/signals.js";
@@ -13,7 +13,7 @@ import type { OnceOptions } from "./task-options.js";
 
 /** Runs a task once across all callers, and returns its outcome. */
 export async function once(
-	core: Core,
+	core: RenewingCore,
 	name: string,
 	work: Work,
 	options: OnceOptions,
@@ -50,7 +50,7 @@ export async function once(
 	if (!(claim instanceof Claim)) return claim;
 
 	// Other work may have blocked the event loop since the grant, and the claim ended meanwhile.
-	const lost = claim.renewer.endReason();
+	const lost = claim.validity.endReason();
 	if (lost) {
 		// The report is not sent in the background, because the caller may exit.
 		if (!options.key) await claim.fail({ error: ABANDONED });
@@ -68,14 +68,14 @@ export async function once(
 	try {
 		return await attempt(core, claim, perform, options, stop);
 	} finally {
-		claim.renewer.release(); // only stops renewing: the attempt has reported its outcome
+		claim.renewal.release(); // only stops renewing: the attempt has reported its outcome
 		both.dispose();
 	}
 }
 
 /** Runs the work under a claim, and reports its result or error to the server. */
 async function attempt(
-	core: Core,
+	core: RenewingCore,
 	claim: Claim,
 	work: () => unknown,
 	options: OnceOptions,

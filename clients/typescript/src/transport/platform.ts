@@ -9,6 +9,11 @@ export interface Platform {
 	 * does not keep the process alive.
 	 */
 	after(ms: number, callback: () => void, background?: boolean): Timer;
+	/**
+	 * Returns a function that calls `callback` outside of the caller's asynchronous context, and so in
+	 * no trace. A platform without such contexts lacks this method.
+	 */
+	untraced?(callback: () => void): () => void;
 	/** Returns a random number in [0, 1). */
 	random(): number;
 	/** Fills the array with cryptographically secure random bytes. */
@@ -30,18 +35,10 @@ export interface Platform {
 	 */
 	enqueue?(base: string, lane: Lane, start: () => void): Ticket | undefined;
 	/**
-	 * Starts a background renewal when the event loop has time for it, which is usually at once. A
-	 * platform that does not pace its renewals lacks this method.
-	 */
-	paceRenewal?(renewal: PacedRenewal): void;
-	/**
 	 * Closes the idle connections to an endpoint after one of its connections has failed. A load
-	 * balancer that silently dropped one has usually dropped them all. It spares those that have
-	 * had a response within the last `spareWithin` ms.
+	 * balancer that silently dropped one has usually dropped them all.
 	 */
-	closeIdle(base: string, spareWithin?: number): void;
-	/** Returns whether a connection to an endpoint is idle. A browser cannot tell. */
-	hasIdle?(base: string): boolean;
+	closeIdle(base: string): void;
 	/** Rereads the files of the client certificate, and returns whether the client has one. */
 	reloadCertificate?(): boolean;
 	/**
@@ -49,8 +46,11 @@ export interface Platform {
 	 * function. The exit of a process proves no such thing, so Node lacks this method.
 	 */
 	onOrderlyExit?(callback: () => void): () => void;
-	/** Runs `cleanup` when the process exits or the page closes. Returns an undo function. */
-	onAbruptExit(cleanup: ExitCleanup): () => void;
+	/**
+	 * Runs `cleanup` when the process exits or the page closes. Returns an undo function. The client's
+	 * own threads lack this method.
+	 */
+	onAbruptExit?(cleanup: ExitCleanup): () => void;
 	/**
 	 * Resolves when the undo functions of `onAbruptExit` have taken effect. A call that ends a lease
 	 * or a wait awaits this, so that the application's next step gets signals as it would without a
@@ -72,13 +72,6 @@ export interface Platform {
  * - `other`: any other request, such as a try-lock.
  */
 export type Lane = "renewal" | "release" | "established" | "new waiter" | "other";
-
-/** A background renewal that is due. */
-export interface PacedRenewal {
-	start(): void;
-	/** Returns whether its lease is about to expire. */
-	isLate(): boolean;
-}
 
 /** A request's place in a connection queue. */
 export interface Ticket {
@@ -132,15 +125,23 @@ export interface Timer {
 	cancel(): void;
 }
 
-export interface WireRequest {
+/** How a transport treats a request. */
+export interface WireOptions {
+	/** The page may be about to unload. */
+	readonly atUnload?: boolean | undefined;
+	/** It succeeds only at a server that has granted its lease, session or claim. */
+	readonly needsLease?: boolean | undefined;
+	/** For such a request, whether a response of status 200 shows that. By default, each does. */
+	readonly findsLease?: ((body: string) => boolean) | undefined;
+	/** It does not keep the process alive. */
+	readonly isBackground?: boolean | undefined;
+}
+
+export interface WireRequest extends WireOptions {
 	readonly method: string;
 	readonly url: string;
 	readonly headers: Readonly<Record<string, string>>;
 	readonly body: string | undefined;
-	/** The page may be about to unload. */
-	readonly atUnload?: boolean;
-	/** It succeeds only at a server that has granted its lease, session or claim. */
-	readonly needsLease?: boolean;
 	/** Called before any part of the request is sent. */
 	readonly onSend: () => void;
 }

@@ -232,3 +232,8 @@ export function lockPath(name: string): string {
 export function taskPath(name: string): string {
 	return `/v1/tasks/${encodeURIComponent(name)}`;
 }
+
+/** The path contains the secret session ID, so it must not be logged. */
+export function sessionPath(id: string): string {
+	return `/v1/sessions/${id}`;
+}

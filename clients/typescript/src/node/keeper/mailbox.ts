@@ -6,9 +6,9 @@
 //
 // So the application posts a *batch*, which is shared memory, with its first message, and then
 // keeps appending to it. The thread closes and reads the batch when its delay has passed, when the
-// next batch arrives, and before any renewal. The next message finds the batch closed, and starts a
-// new one. For example, a process that takes 40 locks a second posts one batch instead of 80
-// messages.
+// next batch arrives, and before it builds a request. The next message finds the batch closed, and
+// starts a new one. For example, a process that takes 40 locks a second posts one batch instead of
+// 80 messages.
 
 /** The usual size of a batch, which holds the messages of about 50 locks. */
 const CAPACITY = 16 << 10;

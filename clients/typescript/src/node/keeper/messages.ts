@@ -1,7 +1,10 @@
 // The messages between the application (thread.ts) and the thread (worker.ts).
 import type { MessagePort } from "node:worker_threads";
 
-import type { Assignment, News, RenewalSettings } from "../../keeper/delegation.js";
+import type { Settings } from "../../call/core.js";
+import type { Assignment } from "../../keeper/delegation.js";
+import type { News } from "../../keeper/renewable.js";
+import type { Resolved } from "../transport/lookup.js";
 import type { Secure } from "../transport/tls.js";
 import type { Batch } from "./mailbox.js";
 
@@ -28,28 +31,34 @@ export interface CredentialFiles {
 /** How a client reaches its servers. The values are sent too, as a pipe can be read only once. */
 export interface ClientSetup {
 	readonly client: number;
-	readonly settings: RenewalSettings;
+	readonly settings: Pick<Settings, "servers" | "tryTimeout" | "authHint">;
 	readonly apiKey: string;
 	readonly secure: Secure;
 	readonly files: CredentialFiles;
 }
 
 /** What the application posts. A batch contains {@link Command}s. */
-export type ToThread = ClientSetup | Batch;
+export type ToThread = ClientSetup | { readonly defaultCAs: readonly string[] } | Batch;
 
 export type Command =
 	| {
 			readonly kind: "assign";
 			readonly lease: number;
 			readonly client: number;
+			/** The index of the server that the application prefers. */
+			readonly server: number;
 			readonly assignment: Assignment;
 	  }
 	| { readonly kind: "end"; readonly lease: number }
-	/** The client has been garbage collected. */
-	| { readonly kind: "forget"; readonly client: number }
+	/** The client has been closed or garbage collected. */
+	| { readonly kind: "close"; readonly client: number }
+	/** The application has looked up a host name. */
+	| { readonly kind: "lookup"; readonly resolved: Resolved }
 	/** The test helper is loaded, so requests go to its server, or to none. */
 	| { readonly kind: "redirect"; readonly url: string | undefined };
 
+/** What the thread posts is a list of these, such as all that one response has said. */
 export type FromThread =
 	| { readonly lease: number; readonly news: News }
-	| { readonly client: number; readonly debug: string };
+	| { readonly client: number; readonly debug: string }
+	| { readonly client: number; readonly routeWarning: string };

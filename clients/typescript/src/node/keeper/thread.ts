@@ -3,14 +3,14 @@
 //
 // The rule:
 //
-// 1. One thread serves all clients. It runs the same renewers and calls, on connections of its own.
+// 1. One thread serves all clients. It runs a keeper for each, on connections of its own.
 // 2. It gets a lease before the caller does, because the caller's next statement may block.
-// 3. It renews after a third of the TTL. The event loop renews any lease that reaches half of its
-//    TTL, because the thread may be starved, or lack a route that a patch to `http` provides.
-//    If all of the thread's renewals have failed so far, the event loop renews after a third too.
+// 3. It renews after a third of the TTL. The event loop's keeper renews any lease that reaches half
+//    of its TTL, because the thread may be starved, or lack a route that a patch to `http` provides.
+//    If all of the thread's requests have failed so far, the event loop renews after a third too.
 // 4. Every read of a lease's state first takes the thread's news, without a turn of the event loop.
 //    Callbacks, acquires, releases and reports stay in the event loop.
-// 5. If no thread can run, the event loop renews alone, and the client warns once.
+// 5. If no thread can run, or only the event loop's renewals succeed, the client warns once.
 //
 // For example, a holder with a TTL of 30 s calls `execSync` for a minute. The thread renews six
 // times, and posts each result. The holder's next `lease.check()` reads those results, and passes.
@@ -22,14 +22,19 @@ import type {
 	DelegatedLease,
 	DelegatingClient,
 	Delegation,
-	News,
+	NewDelegate,
 } from "../../keeper/delegation.js";
+import type { News } from "../../keeper/renewable.js";
 import { installedHooks } from "../../transport/hooks.js";
 import { onAbort } from "../../values/signals.js";
 import { SOURCE } from "../renewal-source.js";
+import { startWorker } from "../start-worker.js";
+import { defaultCAsFor } from "../transport/default-cas.js";
+import { watchLookups } from "../transport/lookup.js";
 import type { Secure } from "../transport/tls.js";
+import { ThreadHealth } from "./health.js";
 import { BatchWriter } from "./mailbox.js";
-import type { ClientSetup, Command, CredentialFiles, FromThread, WorkerData } from "./messages.js";
+import type { Command, CredentialFiles, FromThread, ToThread, WorkerData } from "./messages.js";
 
 /** How long the event loop renews alone after a thread has failed, in ms. */
 const RESTART_DELAY = 60_000;
@@ -38,8 +43,7 @@ const RESTART_DELAY = 60_000;
 const DELAY_SHARE = 1 / 30;
 const MAX_DELAY = 1_000;
 
-/** The thread is making progress if it has reported this many renewals in the last second. */
-const MIN_RENEWAL_RATE = 200;
+const NO_NEWS: readonly News[] = [];
 
 /** The credentials of a client, apart from its API key. */
 interface Credentials {
@@ -56,14 +60,9 @@ let nextId = 0;
 let isSuspended = false;
 let hasWarned = false;
 
-/** Returns the function by which one client gives its leases to the thread. */
-export function delegateWith(credentials: Credentials): Delegate {
-	return (client, lease) => {
-		const delegation = new ThreadLease(client, credentials, lease);
-		leases.set(delegation.id, delegation);
-		delegation.update();
-		return delegation;
-	};
+/** Returns the function by which a client with these credentials gets its share of the thread. */
+export function delegateWith(credentials: Credentials): NewDelegate {
+	return (core) => new ThreadClient(core, credentials);
 }
 
 /** Starts a thread for all leases. It boots even if the event loop is blocked from now on. */
@@ -90,16 +89,51 @@ function suspend(error: unknown): void {
 	const [lease] = leases.values();
 	if (hasWarned || !lease) return;
 	hasWarned = true;
-	lease.client.warn(
+	lease.client.core.warn(
 		"the renewal thread cannot run, so a blocked event loop can cost a lease " +
 			`(with Node's permission model, pass --allow-worker): ${String(error)}`,
 	);
 }
 
+class ThreadClient implements Delegate {
+	readonly id = nextId++;
+	readonly core: DelegatingClient;
+	readonly credentials: Credentials;
+	readonly health: ThreadHealth;
+
+	constructor(core: DelegatingClient, credentials: Credentials) {
+		this.core = core;
+		this.credentials = credentials;
+		this.health = new ThreadHealth((warning) => core.warn(warning));
+	}
+
+	get isActive(): boolean {
+		return thread !== undefined && !this.health.hasOnlyFailed;
+	}
+
+	add(lease: DelegatedLease): Delegation {
+		const delegation = new ThreadLease(this, lease);
+		leases.set(delegation.id, delegation);
+		delegation.update();
+		return delegation;
+	}
+
+	receive(): void {
+		thread?.receiveAll();
+	}
+
+	recordOwnRenewal(now: number): void {
+		this.health.recordOwnRenewal(now);
+	}
+
+	close(): void {
+		thread?.closeClient(this.id);
+	}
+}
+
 class ThreadLease implements Delegation {
 	readonly id = nextId++;
-	readonly client: DelegatingClient;
-	readonly credentials: Credentials;
+	readonly client: ThreadClient;
 	readonly lease: DelegatedLease;
 	/**
 	 * Callbacks run in the acquirer's asynchronous context, not in the one that started the thread.
@@ -107,18 +141,9 @@ class ThreadLease implements Delegation {
 	readonly #context = new AsyncResource("doubledutch");
 	#news: News[] = [];
 
-	constructor(client: DelegatingClient, credentials: Credentials, lease: DelegatedLease) {
+	constructor(client: ThreadClient, lease: DelegatedLease) {
 		this.client = client;
-		this.credentials = credentials;
 		this.lease = lease;
-	}
-
-	get isActive(): boolean {
-		return thread !== undefined && !thread.hasOnlyFailed;
-	}
-
-	isMakingProgress(): boolean {
-		return thread?.isMakingProgress() ?? false;
 	}
 
 	update(): void {
@@ -133,15 +158,16 @@ class ThreadLease implements Delegation {
 
 	/** Stores news. It calls nothing at once, because another lease may be taking its own news. */
 	addNews(news: News): void {
-		this.#news.push(news);
-		if (this.#news.length > 1) return;
-
-		void Promise.resolve().then(() => this.#context.runInAsyncScope(() => this.lease.onNews()));
+		this.client.health.recordNews(news);
+		if (this.#news.push(news) === 1) this.defer(() => this.lease.onNews());
 	}
 
 	takeNews(): readonly News[] {
-		thread?.receiveAll();
-		return this.#news.splice(0);
+		return this.#news.length === 0 ? NO_NEWS : this.#news.splice(0);
+	}
+
+	defer(callback: () => void): void {
+		void Promise.resolve().then(() => this.#context.runInAsyncScope(callback));
 	}
 
 	end(): void {
@@ -156,48 +182,33 @@ class RenewalThread {
 	readonly #port: threads.MessagePort;
 	readonly #unread = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
 	#writer: BatchWriter | undefined;
-	/** When the thread's latest renewals were reported, oldest first. */
-	readonly #renewalTimes = new Array<number>(MIN_RENEWAL_RATE).fill(-Infinity);
-	/** Whether all of its renewals have failed, or `undefined` before the first result. */
-	hasOnlyFailed: boolean | undefined;
+	/** The application's default CAs, as the thread has them. */
+	#defaultCAs: readonly string[] | undefined;
 
-	/** The clients whose settings the thread has, until they are garbage collected. */
-	readonly #clientIds = new WeakMap<DelegatingClient, number>();
-	readonly #clients = new Map<number, WeakRef<DelegatingClient>>();
-	readonly #collected = new FinalizationRegistry<number>((client) => {
-		this.#clients.delete(client);
-		this.send({ kind: "forget", client });
-	});
+	/** The clients whose settings the thread has, until they are closed or garbage collected. */
+	readonly #clients = new Map<number, WeakRef<ThreadClient>>();
+	readonly #collected = new FinalizationRegistry<number>((client) => this.closeClient(client));
 
 	constructor() {
 		const { port1, port2 } = new threads.MessageChannel();
 		const workerData: WorkerData = { port: port2, unread: this.#unread };
 
-		// The source is a string, because bundlers lose a separate file, and rewrite a function.
-		this.#worker = new threads.Worker(SOURCE, {
-			eval: true,
-			workerData,
-			transferList: [port2],
-			// The environment has the proxy variables. Loaders and monitoring agents must not run twice.
-			env: { ...process.env, NODE_OPTIONS: "" },
-			execArgv: [],
-			// By default, Node pipes these to the application's streams, and adds listeners to them.
-			stdout: true,
-			stderr: true,
-			resourceLimits: { codeRangeSizeMb: 16, maxYoungGenerationSizeMb: 4 },
-		});
+		this.#worker = startWorker(SOURCE, { workerData, transferList: [port2] });
 		this.#worker.on("error", (error) => this.#onEnd(error));
 		this.#worker.on("exit", () => this.#onEnd("it was terminated"));
-		this.#worker.unref();
 
 		this.#port = port1;
-		this.#port.on("message", (message: FromThread) => this.#receive(message));
+		this.#port.on("message", (reports: FromThread[]) => this.#receive(reports));
 		this.#port.unref();
+
+		// The thread's own first lookup could wait behind the application's work in libuv's pool.
+		watchLookups((resolved) => void this.send({ kind: "lookup", resolved }));
 	}
 
 	/** Sends a lease's current assignment. Returns false if the thread has ended for being idle. */
-	assign({ id, client, credentials, lease }: ThreadLease): boolean {
-		const clientId = this.#clientIds.get(client) ?? this.#addClient(client, credentials);
+	assign({ id, client, lease }: ThreadLease): boolean {
+		if (!this.#clients.has(client.id)) this.#addClient(client);
+		this.#shareDefaultCAs(client);
 
 		const hooks = installedHooks();
 		if (hooks) this.#redirect();
@@ -206,29 +217,40 @@ class RenewalThread {
 		const assignment = lease.assignment();
 		const ttl = "timing" in assignment ? assignment.timing.ttl : Infinity;
 		const delay = Math.min(ttl * DELAY_SHARE, MAX_DELAY);
-		return this.send({ kind: "assign", lease: id, client: clientId, assignment }, delay);
+		const server = client.core.pool.preferred;
+		return this.send({ kind: "assign", lease: id, client: client.id, server, assignment }, delay);
 	}
 
 	readonly #redirect = (): void => void this.send({ kind: "redirect", url: installedHooks()?.url });
 
-	#addClient(client: DelegatingClient, { secure, files }: Credentials): number {
-		const { servers, tryTimeout, authHint, margin, apiKey } = client.settings;
-		const setup: ClientSetup = {
-			client: nextId++,
-			settings: { servers, tryTimeout, authHint, margin },
-			apiKey: apiKey(),
-			secure: secure(),
-			files,
-		};
+	#addClient(client: ThreadClient): void {
+		const { servers, tryTimeout, authHint, apiKey } = client.core.settings;
+		const { secure, files } = client.credentials;
 
-		// A certificate may be a Buffer, which JSON would garble. Later commands must not overtake it.
-		this.#port.postMessage(setup);
+		// A certificate may be a Buffer, which the JSON of a batch would garble.
+		const settings = { servers, tryTimeout, authHint };
+		this.#post({ client: client.id, settings, apiKey: apiKey(), secure: secure(), files });
+
+		this.#clients.set(client.id, new WeakRef(client));
+		this.#collected.register(client, client.id);
+	}
+
+	#shareDefaultCAs({ core, credentials }: ThreadClient): void {
+		const defaultCAs = defaultCAsFor(core.settings.servers, credentials.secure);
+		if (!defaultCAs || defaultCAs === this.#defaultCAs) return;
+
+		this.#defaultCAs = defaultCAs;
+		this.#post({ defaultCAs });
+	}
+
+	closeClient(client: number): void {
+		if (this.#clients.delete(client)) this.send({ kind: "close", client }, 0);
+	}
+
+	/** Posts a message outside of a batch. Later commands start a new one, and so cannot overtake it. */
+	#post(message: ToThread): void {
+		this.#port.postMessage(message);
 		this.#writer = undefined;
-
-		this.#clientIds.set(client, setup.client);
-		this.#clients.set(setup.client, new WeakRef(client));
-		this.#collected.register(client, setup.client);
-		return setup.client;
 	}
 
 	/** Returns false if the thread has ended for being idle. */
@@ -249,33 +271,23 @@ class RenewalThread {
 		for (;;) {
 			const next = threads.receiveMessageOnPort(this.#port);
 			if (!next) return;
-			this.#receive(next.message as FromThread);
+			this.#receive(next.message as FromThread[]);
 		}
 	}
 
-	isMakingProgress(): boolean {
-		this.receiveAll();
-		const [oldest = -Infinity] = this.#renewalTimes;
-		return performance.now() - oldest < 1_000;
-	}
+	#receive(reports: readonly FromThread[]): void {
+		for (const report of reports) {
+			if ("news" in report) {
+				leases.get(report.lease)?.addNews(report.news);
+				continue;
+			}
 
-	#receive(message: FromThread): void {
-		if ("news" in message) {
-			this.#record(message.news);
-			leases.get(message.lease)?.addNews(message.news);
-		} else {
-			const client = this.#clients.get(message.client)?.deref();
-			void Promise.resolve().then(() => client?.debug(message.debug));
+			const core = this.#clients.get(report.client)?.deref()?.core;
+			void Promise.resolve().then(() => {
+				if ("debug" in report) core?.debug(report.debug);
+				else core?.warnOfRoute(report.routeWarning);
+			});
 		}
-	}
-
-	#record({ kind }: News): void {
-		if (kind === "failed") this.hasOnlyFailed ??= true;
-		if (kind !== "renewed") return;
-
-		this.hasOnlyFailed = false;
-		this.#renewalTimes.shift();
-		this.#renewalTimes.push(performance.now());
 	}
 
 	#onEnd(why: unknown): void {

@@ -7,10 +7,13 @@ import { workerData } from "node:worker_threads";
 
 import { Core, type Settings } from "../../call/core.js";
 import type { Assignment } from "../../keeper/delegation.js";
-import { Renewer } from "../../keeper/renewer.js";
+import { Keeper } from "../../keeper/keeper.js";
+import type { News } from "../../keeper/renewable.js";
 import { HOOKS, type Hooks } from "../../transport/hooks.js";
 import { LOG_PREFIX } from "../../values/log.js";
 import { caFile, keyFile } from "../files.js";
+import { adoptDefaultCAs } from "../transport/default-cas.js";
+import { adoptLookup } from "../transport/lookup.js";
 import { nodePlatform } from "../transport/platform.js";
 import { identityFiles, type Secure, secureOf } from "../transport/tls.js";
 import { type Batch, readBatch } from "./mailbox.js";
@@ -23,6 +26,7 @@ import {
 	type ToThread,
 	type WorkerData,
 } from "./messages.js";
+import { LeaseRecord, SessionLockRecord } from "./records.js";
 
 /**
  * The thread ends after this many ms without a lease. Starting it again costs about 0.1 s of CPU.
@@ -31,13 +35,20 @@ const IDLE_TIME = 8_000;
 
 const { port, unread } = workerData as WorkerData;
 
-function post(message: FromThread): void {
-	port.postMessage(message);
+const outbox: FromThread[] = [];
+
+/** Posts a report, in one message with all that follow it before the thread waits again. */
+function post(report: FromThread): void {
+	if (outbox.push(report) === 1) queueMicrotask(() => port.postMessage(outbox.splice(0)));
 }
 
 /** The thread's copy of a client. */
-class ThreadClient {
-	readonly core: Core;
+class ClientCopy {
+	readonly keeper: Keeper;
+	/** The keeper's connections. */
+	readonly #core: Core;
+	/** Checks sessions, so that a timeout there costs the keeper neither its connection nor its node. */
+	readonly lister: Core;
 	/** What to add to the monotonic clock to get the application's time, or an earlier one. */
 	#clockOffset = -Infinity;
 
@@ -52,6 +63,7 @@ class ThreadClient {
 			log: { debug, warn: () => undefined }, // the application logs each loss itself
 			// These apply only to the application's calls.
 			owner: "",
+			margin: undefined,
 			retryTimeout: 0,
 			retryTimeoutIsExplicit: false,
 			releaseOnExit: false,
@@ -62,8 +74,27 @@ class ThreadClient {
 			return core;
 		};
 
-		this.core = newCore();
-		this.core.lister = newCore();
+		this.#core = newCore();
+		this.lister = newCore();
+		this.keeper = new Keeper(this.#core, {
+			isApplication: false,
+			isBackup: () => false,
+			readMailbox: executePending,
+			onRenewal: () => undefined,
+			onRouteRejected: (routeWarning) => post({ client, routeWarning }),
+		});
+	}
+
+	/** Makes an idle keeper start at the application's node. */
+	prefer(server: number): void {
+		this.#core.pool.preferred = server;
+		this.lister.pool.preferred = server;
+	}
+
+	close(): void {
+		this.keeper.close();
+		void this.#core.close();
+		void this.lister.close();
 	}
 
 	/**
@@ -89,48 +120,24 @@ function reloadedSecure(initial: Secure, files: CredentialFiles): (reread?: bool
 	);
 }
 
-const clients = new Map<number, ThreadClient>();
-const leases = new Map<number, { readonly renewer: Renewer; readonly assignment: Assignment }>();
+const clients = new Map<number, ClientCopy>();
+const leases = new Map<number, LeaseRecord | SessionLockRecord>();
 
 /** Starts to renew a lease, or continues from a renewal that the application has made. */
-function assign(id: number, client: ThreadClient, assignment: Assignment): void {
+function assign(id: number, { keeper, lister }: ClientCopy, assignment: Assignment): void {
+	const { subject } = assignment;
+	const tell = (news: News) => post({ lease: id, news });
+	const earlier = leases.get(id);
+
 	if ("session" in assignment) {
-		const session = leases.get(assignment.session)?.renewer;
-		if (session) addRenewer(id, client, assignment, session).attachToParent();
-		return;
-	}
-
-	const earlier = leases.get(id)?.renewer;
-	if (earlier && !earlier.endReason()) {
+		const session = leases.get(assignment.session);
+		if (earlier || !(session instanceof LeaseRecord) || !session.check) return;
+		leases.set(id, new SessionLockRecord(subject, assignment.token, session.check, tell));
+	} else if (earlier instanceof LeaseRecord) {
 		earlier.resume(assignment.timing);
-		return;
+	} else {
+		leases.set(id, new LeaseRecord(subject, assignment.timing, keeper, lister, tell));
 	}
-
-	addRenewer(id, client, assignment).resume(assignment.timing);
-	if (!earlier) return;
-
-	// The lease had ended here, but the application has kept it. A session needs its locks again.
-	earlier.release();
-	for (const [lockId, { assignment: lock }] of [...leases]) {
-		if ("session" in lock && lock.session === id) assign(lockId, client, lock);
-	}
-}
-
-function addRenewer(
-	id: number,
-	{ core }: ThreadClient,
-	assignment: Assignment,
-	session?: Renewer,
-): Renewer {
-	const renewer = new Renewer(core, "the lease", assignment.subject, session);
-	renewer.beforeRenewal = executePending; // the lease may have been released
-	renewer.renewalLingers = true;
-	renewer.onNews = (news) => post({ lease: id, news });
-	// The application ends the assignment of a lost claim when its function has ended.
-	renewer.isWorking = assignment.subject.kind === "claim";
-
-	leases.set(id, { renewer, assignment });
-	return renewer;
 }
 
 /** The batch to which the application may still be appending. */
@@ -150,7 +157,7 @@ function executePending(): void {
 function execute(commands: readonly Command[], arrivedAt: number): void {
 	const closedAt = performance.now();
 
-	// Most locks are released within their own batch, and need no renewer.
+	// Most locks are released within their own batch, and need no record.
 	const ended = new Set<number>();
 	for (const command of commands) if (command.kind === "end") ended.add(command.lease);
 
@@ -161,16 +168,21 @@ function execute(commands: readonly Command[], arrivedAt: number): void {
 				const client = clients.get(command.client);
 				// Only the first command was certainly written before the batch arrived.
 				const receivedAt = command === commands[0] ? arrivedAt : closedAt;
-				if ("timing" in assignment) client?.adjustClock(assignment.timing.now, receivedAt);
+				if ("timing" in assignment) client?.adjustClock(assignment.now, receivedAt);
+				client?.prefer(command.server);
 				if (client && !ended.has(lease)) assign(lease, client, assignment);
 				break;
 			}
 			case "end":
-				leases.get(command.lease)?.renewer.release();
+				leases.get(command.lease)?.end();
 				leases.delete(command.lease);
 				break;
-			case "forget":
+			case "close":
+				clients.get(command.client)?.close();
 				clients.delete(command.client);
+				break;
+			case "lookup":
+				adoptLookup(command.resolved);
 				break;
 			case "redirect":
 				Reflect.set(globalThis, HOOKS, { url: command.url } satisfies Hooks);
@@ -186,7 +198,11 @@ const idleTimer = setTimeout(() => {
 
 port.on("message", (message: ToThread) => {
 	if ("settings" in message) {
-		clients.set(message.client, new ThreadClient(message));
+		clients.set(message.client, new ClientCopy(message));
+		return;
+	}
+	if ("defaultCAs" in message) {
+		adoptDefaultCAs(message.defaultCAs);
 		return;
 	}
 

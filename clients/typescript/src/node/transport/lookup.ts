@@ -11,11 +11,36 @@ interface Host {
 	pending?: Promise<dns.LookupAddress[]> | undefined;
 }
 
+/** The result of a lookup, as another thread can use it. */
+export interface Resolved {
+	/** The host name, and the options that affect its addresses. */
+	readonly key: string;
+	readonly addresses: dns.LookupAddress[];
+}
+
 const hosts = new Map<string, Host>();
+let onResolved: ((resolved: Resolved) => void) | undefined;
+
+function hostOf(key: string): Host {
+	const host = hosts.get(key) ?? {};
+	hosts.set(key, host);
+	return host;
+}
+
+/** Passes this thread's earlier and future results to `listener`, which replaces any other. */
+export function watchLookups(listener: (resolved: Resolved) => void): void {
+	onResolved = listener;
+	for (const [key, { addresses }] of hosts) if (addresses) listener({ key, addresses });
+}
+
+/** Makes another thread's result the previous addresses of its host. */
+export function adoptLookup({ key, addresses }: Resolved): void {
+	hostOf(key).addresses = addresses;
+}
 
 /** Looks up all addresses of a host, and remembers them. */
 function refresh(
-	host: Host,
+	key: string,
 	hostname: string,
 	options: dns.LookupOptions,
 ): Promise<dns.LookupAddress[]> {
@@ -25,8 +50,9 @@ function refresh(
 				reject(error);
 				return;
 			}
-			host.addresses = addresses;
+			hostOf(key).addresses = addresses;
 			resolve(addresses);
+			onResolved?.({ key, addresses });
 		});
 	});
 }
@@ -54,10 +80,9 @@ function lookUp(
 	onFallback: (() => void) | undefined,
 ): void {
 	const key = JSON.stringify([hostname, options.family, options.hints]);
-	const host = hosts.get(key) ?? {};
-	hosts.set(key, host);
+	const host = hostOf(key);
 
-	host.pending ??= refresh(host, hostname, options).finally(() => {
+	host.pending ??= refresh(key, hostname, options).finally(() => {
 		host.pending = undefined;
 	});
 	const fresh = host.pending;

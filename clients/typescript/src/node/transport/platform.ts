@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from "node:async_hooks";
 import { randomFillSync } from "node:crypto";
 import * as http from "node:http";
 import * as https from "node:https";
@@ -19,8 +20,6 @@ import {
 	type WireReply,
 	type WireRequest,
 } from "../../transport/platform.js";
-import { exitListenersRemoved, onAbruptExit } from "../exit.js";
-import { inRound } from "../keeper/rounds.js";
 import { ConnectionQueue } from "./connection-queue.js";
 import { freshLookup, lookupWithFallback } from "./lookup.js";
 import { proxyFor } from "./proxy.js";
@@ -57,6 +56,9 @@ export function uptimeClock(readUptime: () => number = uptime): () => number {
 		return uptimeAtStart + now;
 	};
 }
+
+/** The context in which the application has loaded the client, and which has no request. */
+const inImportersContext = AsyncLocalStorage.snapshot();
 
 /** How long idle connections are kept. The server closes them after two minutes. */
 const IDLE = 45_000;
@@ -97,9 +99,6 @@ function newRouter(secure: () => Secure, options: http.AgentOptions): Router {
 		};
 	};
 }
-
-/** When each connection last received a response, by `performance.now`. */
-const lastResponses = new WeakMap<Socket, number>();
 
 function idleSockets(base: string, route: Router): Socket[] {
 	const url = new URL(base);
@@ -143,12 +142,13 @@ export function nodePlatform(secure: (reread?: boolean) => Secure): Platform {
 			if (background) timer.unref();
 			return { cancel: () => clearTimeout(timer) };
 		},
+		untraced: (callback) => () => inImportersContext(callback),
 		random: Math.random,
 		fill: (bytes) => void randomFillSync(bytes),
 		send: (request, signal) => send(request, signal, routeWithQueue),
 		sendSeparately(request, signal) {
 			const separate = newRouter(secure, { keepAlive: false });
-			return send(request, signal, separate, true);
+			return send({ ...request, isBackground: true }, signal, separate);
 		},
 		enqueue(base, lane, start) {
 			if (!base.startsWith("https:")) return undefined;
@@ -157,17 +157,10 @@ export function nodePlatform(secure: (reread?: boolean) => Secure): Platform {
 			const queue = queues.get(base) ?? queues.get(new URL(base).origin);
 			return queue?.enqueue(lane, start);
 		},
-		paceRenewal: inRound,
-		closeIdle(base, spareWithin = 0) {
-			const sparedAfter = performance.now() - spareWithin;
-			for (const socket of idleSockets(base, route)) {
-				if ((lastResponses.get(socket) ?? -Infinity) <= sparedAfter) socket.destroy();
-			}
+		closeIdle(base) {
+			for (const socket of idleSockets(base, route)) socket.destroy();
 		},
-		hasIdle: (base) => idleSockets(base, route).length > 0,
 		reloadCertificate: () => secure(true).cert !== undefined,
-		onAbruptExit: (cleanup) => onAbruptExit({ cleanup, secure }),
-		exitListenersRemoved,
 		owner: () =>
 			`${basename(process.argv[1] ?? "node").slice(0, 100)}@` +
 			`${hostname().slice(0, 100)}#${process.pid}`,
@@ -183,7 +176,8 @@ const BACKGROUND_CONNECT_TIMEOUT = 1_250;
 
 /** Lets the process exit despite a socket. Node waits for one that is connecting even so. */
 function moveToBackground(socket: Socket): void {
-	socket.unref();
+	socket.unref(); // until an agent reuses it
+	if (!socket.connecting) return;
 
 	const giveUp = () => {
 		if (socket.connecting) socket.destroy();
@@ -192,17 +186,12 @@ function moveToBackground(socket: Socket): void {
 	setTimeout(() => setImmediate(giveUp), BACKGROUND_CONNECT_TIMEOUT).unref();
 }
 
-function send(
-	request: WireRequest,
-	signal: Signal,
-	route: Router,
-	background = false,
-): Promise<WireReply> {
+function send(request: WireRequest, signal: Signal, route: Router): Promise<WireReply> {
 	const url = new URL(request.url);
 	// Passing the parts is cheaper than passing the URL.
 	const target = { path: url.pathname + url.search, ...addressOf(url), ...route(url) };
 
-	const { body } = request;
+	const { body, findsLease, isBackground: background = false } = request;
 	const headers: http.OutgoingHttpHeaders = Object.assign(
 		{},
 		request.headers,
@@ -250,13 +239,16 @@ function send(
 
 		outgoing.on("response", (response) => {
 			const { socket } = response;
-			lastResponses.set(socket, performance.now());
 			// The server checks a client certificate again only on a new connection.
 			if (response.statusCode === 401 || (isUnverified && response.statusCode !== 200)) {
 				response.once("end", () => socket.destroy());
 			}
 			target.connectionQueue?.recordResponse(response.statusCode ?? 0);
-			resolve(replyOf(response));
+
+			const checkBody = (text: string) => {
+				if (isUnverified && findsLease && !findsLease(text)) socket.destroy();
+			};
+			resolve(replyOf(response, checkBody));
 		});
 		outgoing.on("error", (error) => reject(transportErrorOf(error, sending)));
 
@@ -312,7 +304,8 @@ function failureKindOf(
 	return rawPacket[0] === 0 && (rawPacket[3] === 4 || rawPacket[3] === 7) ? "http2" : undefined;
 }
 
-function replyOf(response: http.IncomingMessage): WireReply {
+/** `checkBody` gets the result of `text` before the connection can serve another request. */
+function replyOf(response: http.IncomingMessage, checkBody: (text: string) => void): WireReply {
 	response.setEncoding("utf8");
 	const truncated = (error: unknown) =>
 		new TransportError(
@@ -334,7 +327,10 @@ function replyOf(response: http.IncomingMessage): WireReply {
 			new Promise((resolve, reject) => {
 				let text = "";
 				response.on("data", (chunk: string) => (text += chunk));
-				response.on("end", () => resolve(text));
+				response.on("end", () => {
+					checkBody(text);
+					resolve(text);
+				});
 				response.on("error", (error) => reject(truncated(error)));
 			}),
 	};
