@@ -2,7 +2,7 @@ import { defineConfig } from "eslint/config";
 import tseslint from "typescript-eslint";
 
 export default defineConfig(
-	{ ignores: ["dist", "build", "src/node/renewal-source.ts"] },
+	{ ignores: ["dist", "build", "src/node/*-source.ts"] },
 	{
 		files: ["**/*.ts"],
 		extends: [tseslint.configs.strictTypeChecked, tseslint.configs.stylisticTypeChecked],

@@ -9,6 +9,7 @@ import { before, describe, it } from "node:test";
 import { promisify } from "node:util";
 
 import { eventually, needsServer, Server, TIMEOUT } from "./server.js";
+import { startSecureServer } from "./tls.js";
 
 // The exit codes with which the programs report what has happened to them.
 /** The lease's signal had aborted. */
@@ -73,16 +74,6 @@ await new Promise((resolve) => monitor.once("message", resolve));
 
 /** Lifts the time limits of the releases at exit, which a busy machine can exceed. */
 const WITHOUT_TIME_LIMITS = `
-// The worker thread that sends the releases has a timeout on each socket.
-const threads = (await import("node:worker_threads")).default;
-const { Worker } = threads;
-const noTimeouts = 'require("node:net").Socket.prototype.setTimeout = function () { return this; };';
-threads.Worker = function (source, options) {
-	return new Worker(noTimeouts + source, options);
-};
-(await import("node:module")).syncBuiltinESMExports();
-
-// The main thread waits for that thread until a deadline.
 const { wait } = Atomics;
 Atomics.wait = (array, index, value) => wait(array, index, value, ${TIMEOUT});
 const now = performance.now();
@@ -311,6 +302,19 @@ describe("an exit stops the work and gives up queue positions, but releases no l
 			await new Client(process.argv[1]).once("finished", () => process.nextTick(process.exit), { ttl: "1h" });`;
 
 		await once(spawn(process.execPath, ["--input-type=module", "--eval", script, server.url]), "exit");
+
+		assert.equal((await dd.task("finished"))?.status, "done");
+	});
+
+	it("and sends that report to a server that only the application's default CAs trust", async () => {
+		const [secure, { ca }] = await startSecureServer();
+		await using dd = secure.client({ ca });
+		const script = `import { Client } from "./build/src/node.js";
+			${WITHOUT_TIME_LIMITS}
+			(await import("node:tls")).setDefaultCACertificates([${JSON.stringify(ca)}]);
+			await new Client(process.argv[1]).once("finished", () => process.nextTick(process.exit), { ttl: "1h" });`;
+
+		await once(spawn(process.execPath, ["--input-type=module", "--eval", script, secure.url]), "exit");
 
 		assert.equal((await dd.task("finished"))?.status, "done");
 	});

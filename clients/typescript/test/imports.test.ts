@@ -28,10 +28,13 @@ it("the sources have no import cycle", () => {
 	assert.ok(size > 25, `found only ${size} source files`);
 });
 
-it("the renewal thread does not contain its own source", () => {
-	const files = reachableFrom("src/node/keeper/worker.ts");
-	assert.deepEqual([files.has("src/keeper/keeper.ts"), files.has("src/node/renewal-source.ts")], [true, false]);
-});
+for (const worker of ["src/node/keeper/worker.ts", "src/node/exit-worker.ts"]) {
+	it(`${worker} contains the transport, but no thread's source`, () => {
+		const files = [...reachableFrom(worker)];
+		assert.ok(files.includes("src/node/transport/platform.ts"));
+		assert.deepEqual(files.filter((file) => file.endsWith("-source.ts")), []);
+	});
+}
 
 // Before Bun 1.5, its bundler drops a module that only re-exports CommonJS, and with it the whole package.
 it("the package declares side effects for its wrappers around the CommonJS build", () => {

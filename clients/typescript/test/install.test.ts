@@ -170,7 +170,7 @@ describe("install", needsServer, () => {
 
 	it("from git", async () => {
 		const repository = join(home, "repository");
-		const filter = (source: string) => !["node_modules", "dist", "build", "renewal-source.ts"].includes(basename(source));
+		const filter = (source: string) => !["node_modules", "dist", "build", "renewal-source.ts", "exit-source.ts"].includes(basename(source));
 		for (const part of ["package.json", "clients/typescript"]) cpSync(join(ROOT, part), join(repository, part), { recursive: true, filter });
 		await run(repository, "git", "init", "--quiet", "--initial-branch=main");
 		await run(repository, "git", "add", ".");

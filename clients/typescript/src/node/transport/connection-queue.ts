@@ -23,8 +23,7 @@
 // connection.
 //
 // Only the direct connections of our own agent are tracked, so nothing queues if another library
-// has replaced the agent. Nor does anything queue for a proxy's tunnel, because an exit sends the
-// queued releases without a proxy.
+// has replaced the agent, or for a proxy's tunnel.
 import { AsyncResource } from "node:async_hooks";
 import type { EventEmitter } from "node:events";
 
