@@ -1,6 +1,17 @@
 import { defineConfig } from "eslint/config";
 import tseslint from "typescript-eslint";
 
+/** The directories in src. Each may import only those before it. ARCHITECTURE.md says what they do. */
+const PARTS = ["values", "transport", "call", "keeper", "locks", "tasks"];
+
+/** Lets the files import no directory or top-level file of src but the parts up to `last`. `src` is the way there. */
+function importsUpTo(last, files, src) {
+	const allowed = PARTS.slice(0, PARTS.indexOf(last) + 1);
+	const regex = `^${RegExp.escape(src)}(?!(${allowed.join("|")})/)`;
+	const message = `This part may import only ${allowed.join(", ")}.`;
+	return { files: [files], rules: { "no-restricted-imports": ["error", { patterns: [{ regex, message }] }] } };
+}
+
 export default defineConfig(
 	{ ignores: ["dist", "build", "src/node/*-source.ts"] },
 	{
@@ -21,5 +32,9 @@ export default defineConfig(
 			"@typescript-eslint/restrict-template-expressions": ["error", { allowNumber: true }],
 		},
 	},
+	PARTS.map((part) => importsUpTo(part, `src/${part}/*.ts`, "../")),
+	importsUpTo("transport", "src/{browser,node}/*.ts", "../"),
+	importsUpTo("transport", "src/node/transport/*.ts", "../../"),
+	importsUpTo("keeper", "src/node/keeper/*.ts", "../../"),
 	{ files: ["**/*.mjs"], extends: [tseslint.configs.strict, tseslint.configs.stylistic] },
 );
