@@ -102,7 +102,9 @@ describe("install", needsServer, () => {
 			writeFileSync(join(project, `${name}.ts`), code.replaceAll("127.0.0.1:7333", new URL(server.url).host));
 		}
 		// The package's types must not need Node's, so the examples get only what they use of them.
-		writeFileSync(join(project, "process.d.ts"), "declare const process: { once(signal: string, listener: () => void): void };");
+		writeFileSync(join(project, "process.d.ts"), `
+			declare const process: { once(signal: string, listener: () => void): void };
+			declare module "node:timers/promises" { function setTimeout(ms: number, value: undefined, options: object): Promise<void>; }`);
 		writeFileSync(join(project, "common.cts"), `import { Client } from "@doubledutch-lock/client/node";\n${TAKE}`);
 		for (const file of ["helper.ts", "helper.cts"]) {
 			writeFileSync(join(project, file), 'export { startServer } from "@doubledutch-lock/client/testing";');

@@ -307,7 +307,7 @@ describe("schedule", () => {
 		routes.due = due;
 		await advance(5_000);
 
-		assertWarnings(/cannot schedule jobs/, /cannot schedule jobs/, /can schedule jobs again/);
+		assertWarnings(/cannot run jobs/, /cannot run jobs/, /can run jobs again/);
 		assert.ok(sentTo("complete").length >= 2);
 	});
 
@@ -335,7 +335,7 @@ describe("schedule", () => {
 		await advance(ASK_IN + 1);
 
 		assert.equal(sentTo("due").length, 2);
-		assertWarnings(/cannot schedule/);
+		assertWarnings(/cannot run/);
 	});
 
 	it("returns at once during a known outage, and logs a later rejection", async () => {
@@ -348,7 +348,7 @@ describe("schedule", () => {
 
 		routes.due = (name, body) => (name === "b" ? problem(403, "forbidden") : notDue(name, body));
 		await advance(60_000);
-		assertWarnings(/cannot schedule jobs/, /jobs again/, /cannot schedule job "b".*forbidden/);
+		assertWarnings(/cannot run jobs/, /jobs again/, /cannot run job "b".*forbidden/);
 	});
 
 	it("forgets an outage when the last job stops", async () => {
@@ -367,11 +367,11 @@ describe("schedule", () => {
 		await dd.schedule("a", doNothing, HOURLY);
 		await dd.schedule("b", doNothing, HOURLY);
 		await advance(60_000);
-		assertWarnings(/cannot schedule job "a".*too_many_tasks/);
+		assertWarnings(/cannot run job "a".*too_many_tasks/);
 
 		routes.claim = grant;
 		await advance(5_000);
-		assertWarnings(/cannot/, /can schedule job "a" again/);
+		assertWarnings(/cannot/, /can run job "a" again/);
 	});
 
 	it("pauses and asks again before it repeats a rejected claim", async () => {
@@ -447,7 +447,7 @@ describe("schedule", () => {
 
 	it("rejects a name until its job is stopped", async () => {
 		const first = dd.schedule("a", doNothing, HOURLY);
-		await assert.rejects(dd.schedule("a", doNothing, HOURLY), /already scheduled the job "a"/);
+		await assert.rejects(dd.schedule("a", doNothing, HOURLY), /already running the job "a"/);
 
 		await (await first).stop();
 		await dd.schedule("a", doNothing, HOURLY);

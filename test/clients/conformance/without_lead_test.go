@@ -10,8 +10,6 @@ import (
 // withoutLead lists the drivers whose clients have no lead yet.
 var withoutLead = []string{
 	"java",
-
-	"typescript",
 }
 
 // lacksLeadFor reports whether the driver's client cannot run the scenario without lead.

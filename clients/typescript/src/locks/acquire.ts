@@ -193,7 +193,8 @@ class Acquisition {
 			...requestFieldsOf(options),
 		};
 
-		this.#waiting = new Waiting(core.platform, session?.renewal.timing.ttl ?? ttl ?? DEFAULT_TTL, wait);
+		const expectedTTL = session?.renewal.timing.ttl ?? ttl ?? DEFAULT_TTL;
+		this.#waiting = new Waiting(core.platform, expectedTTL, wait);
 		this.#key = checkedKey(options.key) ?? makeKey(core.platform);
 		this.#isCallersKey = options.key !== undefined;
 	}
@@ -261,7 +262,9 @@ class Acquisition {
 			lateHeaders: session && (() => session.nextSequence()),
 			pollMs,
 			...this.#core.retryPolicy(ttl, retriesForAtLeast),
-			waits: this.#core.waitThatLimitsRetries(this.#waiting),
+			waits: this.#options.failsFast
+				? this.#waiting
+				: this.#core.waitThatLimitsRetries(this.#waiting),
 			lingers: true,
 			accept: (fields) =>
 				fields.text("key") === this.#key && (fields.flag("waiting") || fields.number("token") > 0),

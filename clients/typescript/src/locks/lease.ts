@@ -209,7 +209,7 @@ export abstract class Held extends Kept implements AsyncDisposable {
 }
 
 /** Keeps the process running until the returned function is called. */
-function keepAlive(platform: Platform): () => void {
+export function keepAlive(platform: Platform): () => void {
 	let timer: Timer;
 	const again = () => {
 		timer = platform.after(3_600_000, again);

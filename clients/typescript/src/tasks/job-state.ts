@@ -26,11 +26,11 @@ export class ProblemLog {
 		if (now - this.#loggedAt < REMINDER_INTERVAL) return;
 
 		this.#loggedAt = now;
-		this.#core.warn(`cannot schedule ${this.#subject}; still trying: ${String(error)}`);
+		this.#core.warn(`cannot run ${this.#subject}; still trying: ${String(error)}`);
 	}
 
 	end(): void {
-		if (this.isOngoing) this.#core.warn(`can schedule ${this.#subject} again`);
+		if (this.isOngoing) this.#core.warn(`can run ${this.#subject} again`);
 		this.forget();
 	}
 
@@ -48,12 +48,12 @@ export class Jobs {
 		this.outage = new ProblemLog(core, "jobs");
 	}
 
-	/** Throws if the name is in use: the two functions would take each other's runs. */
+	/** Throws if the name is in use: the two functions would take each other's runs or terms. */
 	add(name: string): void {
 		if (this.#names.has(name)) {
 			throw invalid(
 				"invalid_name",
-				`This client has already scheduled the job ${quote(name)}. ` +
+				`This client is already running the job ${quote(name)}. ` +
 					"Stop that job first, or use another name.",
 			);
 		}

@@ -30,7 +30,7 @@ export interface TTLOptions {
 	/**
 	 * How long the lease lasts after its last renewal, and so how long other clients wait if this
 	 * process dies. The client renews after a third of the TTL. Default: `"30s"`, or `"10s"` for
-	 * `campaign`.
+	 * `lead` and `campaign`.
 	 */
 	readonly ttl?: Duration;
 	/**
@@ -135,8 +135,13 @@ export type TryAnyOptions = HoldOptions & SlotOptions & TTLOptions & CountOption
 /** The options of `session.lockAny`. */
 export type SessionLockAnyOptions = HoldOptions & WaitOptions & SlotOptions & CountOptions;
 
-/** The options of any acquire method. Only `campaign` sets `isCampaign`. */
-export type AcquireOptions = LockAllOptions & CountOptions & { readonly isCampaign?: boolean };
+/** The options of any acquire method, and those that only the client itself sets. */
+export type AcquireOptions = LockAllOptions &
+	CountOptions & {
+		readonly isCampaign?: boolean;
+		/** The wait limits the retries of a try, even if the application has set a retry timeout. */
+		readonly failsFast?: boolean;
+	};
 
 /** Options of pools. */
 export interface CountOptions {
