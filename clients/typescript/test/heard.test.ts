@@ -114,6 +114,21 @@ describe("a function that returns after a request to stop", () => {
 		assert.deepEqual(reports, ["complete"]);
 	});
 
+	for (const [what, wrap, want] of [
+		["fails if a wrapper has received the signal", (inner: Work): Work => (...args) => void inner(...args), "fail"],
+		["succeeds if nothing has received the signal", (inner: () => void): Work => () => inner(), "complete"],
+	] as const) {
+		it(`in a runtime whose signals hide their uses, ${what}`, async (t) => {
+			t.mock.method(Object, "getOwnPropertySymbols", () => []);
+			const { dd, world, reports } = new Setup();
+			const shutdown = new AbortController();
+
+			await world.run(Promise.allSettled([dd.once("t", wrap(() => shutdown.abort()) as () => void, { signal: shutdown.signal })]));
+
+			assert.deepEqual(reports, [want]);
+		});
+	}
+
 	it("succeeds at a shutdown if it watches only the claim's signal", async () => {
 		const { dd, world, reports } = new Setup();
 		const shutdown = new AbortController();

@@ -6,6 +6,8 @@
 // the function looks at.
 import { checkOnRead, onAbort } from "../values/signals.js";
 
+type AnyFunction = (...args: never) => unknown;
+
 /** What one call of a task's function may have heard. */
 export class Heard {
 	/** The signals that the function has used, and so may obey at any later time. */
@@ -27,15 +29,11 @@ export class Heard {
 	 * Returns the second argument of `work`: a signal that aborts with `source`, and whose uses are
 	 * recorded. As with {@link checkOnRead}, a read calls `check` first.
 	 */
-	signalFor(
-		work: { readonly length: number },
-		source: AbortSignal,
-		check: () => void,
-	): AbortSignal {
+	signalFor(work: AnyFunction, source: AbortSignal, check: () => void): AbortSignal {
 		const controller = new AbortController();
 		const { signal } = controller;
 
-		onInternalRead(signal, () => this.addSignal(signal));
+		const showsInternalReads = onInternalRead(signal, () => this.addSignal(signal));
 		checkOnRead(signal, () => {
 			this.addSignal(signal);
 			check();
@@ -47,8 +45,9 @@ export class Heard {
 		};
 		Object.defineProperty(signal, "addEventListener", { value, configurable: true, writable: true });
 
-		// In a browser, `AbortSignal.any` and `fetch` use a signal without a trace.
-		const declaresSignal = work.length >= 2;
+		// In a browser, `AbortSignal.any` and `fetch` use a signal without a trace. So there, a wrapper
+		// must be assumed to pass it on to a function that declares it.
+		const declaresSignal = work.length >= 2 || (!showsInternalReads && takesAllArguments(work));
 		if (declaresSignal) this.addSignal(signal);
 
 		onAbort(source, () => {
@@ -67,13 +66,15 @@ export class Heard {
 }
 
 /**
- * Calls `callback` when the runtime reads the state that it keeps in the signal's symbol properties.
+ * Calls `callback` when the runtime reads the state that it keeps in the signal's symbol properties,
+ * and returns whether it has any.
  *
  * That is all that Node's `AbortSignal.any` does with a signal. The function's parameters do not
  * reveal such a use if it is wrapped, as in `(...args) => traced(() => work(...args))`.
  */
-function onInternalRead(signal: AbortSignal, callback: () => void): void {
-	for (const key of Object.getOwnPropertySymbols(signal)) {
+function onInternalRead(signal: AbortSignal, callback: () => void): boolean {
+	const keys = Object.getOwnPropertySymbols(signal);
+	for (const key of keys) {
 		let value: unknown = Reflect.get(signal, key);
 		const get = () => {
 			callback();
@@ -81,4 +82,10 @@ function onInternalRead(signal: AbortSignal, callback: () => void): void {
 		};
 		Reflect.defineProperty(signal, key, { get, set: (next: unknown) => void (value = next) });
 	}
+	return keys.length > 0;
+}
+
+/** Returns whether a function has a rest parameter or mentions `arguments`, as a wrapper does. */
+function takesAllArguments(work: AnyFunction): boolean {
+	return /^[^)=]*\.\.\.|\barguments\b/.test(Function.prototype.toString.call(work));
 }
