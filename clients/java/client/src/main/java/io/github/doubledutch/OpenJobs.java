@@ -17,7 +17,7 @@ final class OpenJobs {
 	/** Throws if the name is in use: the two jobs would take each other's runs. */
 	synchronized void add(Job job) {
 		if (jobs.stream().anyMatch(other -> other.name.equals(job.name) && !other.isStopped())) {
-			throw new IllegalArgumentException("this client has already scheduled the " + job
+			throw new IllegalArgumentException("this client is already running the " + job
 					+ "; close that job first, or use another name");
 		}
 		jobs.add(job);

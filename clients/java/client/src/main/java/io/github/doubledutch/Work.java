@@ -1,5 +1,7 @@
 package io.github.doubledutch;
 
+import java.util.concurrent.CountDownLatch;
+
 /**
  * The work of a task. Its result is stored and returned to every client that asks for the task.
  *
@@ -45,5 +47,20 @@ public interface Work<E extends Exception> {
 	interface WithClaim<E extends Exception> {
 		/** Runs the work. */
 		void run(Claim claim) throws E;
+	}
+
+	/**
+	 * The work of a leader in one term; see {@link DoubleDutch#lead}.
+	 *
+	 * @param <E> the exception that it may throw
+	 */
+	@FunctionalInterface
+	interface AsLeader<E extends Exception> {
+		/**
+		 * Works until {@code stop} reaches zero, and returns only when that work has ended, including any
+		 * in other threads. That happens when the job is closed, and when the lease ends. A loss also
+		 * interrupts the thread.
+		 */
+		void run(Lease lease, CountDownLatch stop) throws E;
 	}
 }

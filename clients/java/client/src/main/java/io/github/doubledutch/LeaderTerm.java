@@ -1,0 +1,116 @@
+package io.github.doubledutch;
+
+import java.io.InterruptedIOException;
+import java.nio.channels.ClosedByInterruptException;
+import java.util.Objects;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.stream.Stream;
+
+/**
+ * One term of a leader: a call of its work, and the resignation after it. Only the job's thread uses
+ * it, except for {@link #signalStop}.
+ */
+final class LeaderTerm {
+	/** How many seconds the work may take to stop before that is logged. */
+	private static final int SLOW_STOP = 10;
+	/** How many causes of an exception are searched. They can form a cycle. */
+	private static final int MAX_CAUSES = 20;
+
+	private final Job job;
+	private final Lease lease;
+	private final CountDownLatch stop = new CountDownLatch(1);
+	private final AtomicBoolean isToldToStop = new AtomicBoolean();
+	private volatile boolean isWorking;
+	private volatile Timer.Task slowStopWarning;
+
+	LeaderTerm(Job job, Lease lease) {
+		this.job = job;
+		this.lease = lease;
+	}
+
+	/** Gives the stop signal. It does not block, and further calls do nothing. */
+	void signalStop() {
+		boolean isFirst = !isToldToStop.getAndSet(true);
+		stop.countDown();
+		if (isFirst && isWorking) slowStopWarning = Background.after(SLOW_STOP, this::warnOfSlowStop);
+	}
+
+	private void warnOfSlowStop() {
+		if (!isWorking) return;
+
+		Background.tryRun(() -> ApiClient.LOG.log(System.Logger.Level.WARNING,
+				"the leader of " + job + " was told to stop " + SLOW_STOP + " s ago, but has not returned"));
+	}
+
+	/** Calls the work, logs how it has ended, and resigns. */
+	void serve(Work.AsLeader<?> work) {
+		boolean mayResign = true;
+		try {
+			Throwable error = call(work);
+			// An interrupt ends a wait such as Future.get, but not the work behind it. So the lease is left
+			// to expire, unless it is lost anyway.
+			boolean wasInterrupted = Thread.interrupted() || isInterrupt(error);
+			mayResign = !job.isAborted() && !(wasInterrupted && lease.isHeld());
+			log(error);
+		} finally {
+			// Either gives the stop signal first, for whatever the work has left running.
+			if (mayResign) resign();
+			else lease.markReleased();
+		}
+	}
+
+	/** Returns what the work has thrown, or null. */
+	private Throwable call(Work.AsLeader<?> work) {
+		lease.renewer.onStop = this::signalStop;
+		LossGuard guard = LossGuard.enter(lease, this::signalStop);
+		isWorking = true;
+		try {
+			work.run(lease, stop);
+			return null;
+		} catch (Throwable e) {
+			return e;
+		} finally {
+			isWorking = false;
+			guard.leave();
+			if (slowStopWarning != null) slowStopWarning.cancel();
+		}
+	}
+
+	private void log(Throwable error) {
+		// The work may have seen the end of its lease before the stop signal.
+		boolean hasStopped = isToldToStop.get() || !lease.isHeld();
+		boolean onlyRepeatsStop = error == null || isInterrupt(error)
+				|| causesOf(error).anyMatch(LeaseLostException.class::isInstance);
+		if (hasStopped && onlyRepeatsStop) return;
+
+		if (error == null) {
+			ApiClient.LOG.log(System.Logger.Level.WARNING,
+					"the leader of " + job + " has returned before it was told to stop; resigning");
+		} else {
+			ApiClient.LOG.log(System.Logger.Level.ERROR, "the leader of " + job + " has failed: " + error, error);
+		}
+	}
+
+	private static boolean isInterrupt(Throwable error) {
+		return causesOf(error).anyMatch(cause -> cause instanceof InterruptedException
+				|| cause instanceof ClosedByInterruptException
+				|| cause.getClass() == InterruptedIOException.class); // its subclasses are timeouts
+	}
+
+	private static Stream<Throwable> causesOf(Throwable error) {
+		return Stream.iterate(error, Objects::nonNull, Throwable::getCause).limit(MAX_CAUSES);
+	}
+
+	/** Releases the lease even if it is lost, which completes a force-release. A loss is logged once. */
+	void resign() {
+		LeaseLostException loss = lease.lossReason();
+		if (loss != null) lease.renewer.lose(loss); // the timer may not have got to it
+
+		try {
+			lease.close();
+		} catch (LeaseLostException e) {
+			if (loss == null) ApiClient.LOG.log(System.Logger.Level.WARNING, e.getMessage());
+		}
+	}
+}

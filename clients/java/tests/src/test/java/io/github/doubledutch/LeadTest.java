@@ -1,0 +1,237 @@
+package io.github.doubledutch;
+
+import static io.github.doubledutch.SharedServer.await;
+import static io.github.doubledutch.SharedServer.resultOf;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertLinesMatch;
+import static org.junit.jupiter.api.Assertions.assertNotEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.github.doubledutch.transport.Reply;
+import io.github.doubledutch.transport.Request;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.atomic.AtomicInteger;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+
+/** What {@code lead} does with Java's interrupts and threads, in virtual time. The conformance suite has the rest. */
+@Timeout(60)
+class LeadTest {
+	private static final Problem BROKEN = new Problem(409, "broken", "force-released", "", Map.of());
+
+	private final FakeNetwork network = new FakeNetwork();
+	private final SteppedClock clock = new SteppedClock();
+	private final CapturedLog log = new CapturedLog();
+	/** Its retry timeout must not apply to the first campaign. */
+	private final DoubleDutch dd = network.client("a").clock(clock).retryTimeout(Duration.ofHours(1)).build();
+
+	private final CompletableFuture<Lease> leading = new CompletableFuture<>();
+	/** Whether the stop signal had been given when the work was interrupted. */
+	private final CompletableFuture<Boolean> hadStopSignal = new CompletableFuture<>();
+	private volatile FakeNetwork.Server onCampaign = (_, request) -> FakeNetwork.success(request);
+
+	@BeforeEach
+	void serve() {
+		network.server = (to, request) -> isCampaign(request) ? onCampaign.handle(to, request) : FakeNetwork.success(request);
+	}
+
+	@AfterEach
+	void stopJobs() {
+		dd.close();
+		log.close();
+	}
+
+	private static boolean isCampaign(Request request) {
+		return request.headers().containsKey("Lock-Election");
+	}
+
+	private long releases() {
+		return network.requests.stream().filter(request -> request.method().equals("DELETE")).count();
+	}
+
+	/** Work that ignores its stop signal, and wraps the interrupt that ends it. */
+	private void blockUntilInterrupted(Lease lease, CountDownLatch stop) {
+		leading.complete(lease);
+		try {
+			new CountDownLatch(1).await();
+		} catch (InterruptedException e) {
+			hadStopSignal.complete(stop.getCount() == 0);
+			Thread.currentThread().interrupt();
+			throw new IllegalStateException(e);
+		}
+	}
+
+	@Test
+	void lossInterruptsTheWorkAndTheJobCampaignsAgainWithANewKey() throws Exception {
+		dd.lead("lost leader", "", this::blockUntilInterrupted);
+
+		resultOf(leading).lose(BROKEN);
+
+		assertTrue(resultOf(hadStopSignal));
+		clock.advance(2.4, 1);
+		assertEquals(List.of("POST /v1/locks/lost%20leader", "DELETE /v1/locks/lost%20leader"), network.routes());
+		clock.jump(2.6);
+		await("it campaigns again", () -> network.requests.size() == 3);
+		assertNotEquals(leading.join().key(), network.requests.getLast().body().get("key"));
+		await("the loss is logged", () -> !log.containing("lost leader").isEmpty());
+		assertLinesMatch(List.of("the lease on .* is lost: force-released.*"), log.containing("lost leader"));
+	}
+
+	@ParameterizedTest
+	@ValueSource(booleans = {true, false})
+	void interruptedWorkLeavesItsLeaseToExpire(boolean closesClient) throws Exception {
+		Job job = dd.lead("aborted leader", "", this::blockUntilInterrupted);
+		Lease lease = resultOf(leading);
+
+		if (closesClient) {
+			dd.close();
+		} else {
+			Thread.currentThread().interrupt();
+			job.close();
+			assertTrue(Thread.interrupted());
+		}
+
+		assertTrue(resultOf(hadStopSignal));
+		job.close();
+		assertFalse(lease.renewer.needsKeeper(clock.now()));
+		assertEquals(0, releases());
+		assertEquals(List.of(), log.containing("aborted leader"));
+	}
+
+	@Test
+	void applicationsOwnInterruptLeavesTheLeaseToExpireButNotTheJob() throws Exception {
+		AtomicInteger terms = new AtomicInteger();
+		dd.lead("interrupted leader", "", (lease, stop) -> {
+			if (terms.incrementAndGet() == 1) Thread.currentThread().interrupt();
+			stop.await();
+		});
+
+		clock.advance(0, 1);
+		assertEquals(0, releases());
+		assertLinesMatch(List.of(".* has failed: java.lang.InterruptedException.*"), log.containing("interrupted leader"));
+		clock.jump(5);
+		await("it leads again", () -> terms.get() == 2);
+	}
+
+	@Test
+	void errorGivesTheStopSignalBeforeTheRelease() throws Exception {
+		CompletableFuture<CountDownLatch> signal = new CompletableFuture<>();
+		network.server = (_, request) -> {
+			if (!isCampaign(request)) hadStopSignal.complete(signal.join().getCount() == 0);
+			return FakeNetwork.success(request);
+		};
+
+		dd.lead("failed leader", "", (_, stop) -> {
+			signal.complete(stop);
+			throw new StackOverflowError("boom");
+		});
+
+		assertTrue(resultOf(hadStopSignal));
+		assertLinesMatch(List.of(".* has failed: java.lang.StackOverflowError: boom.*"), log.containing("failed leader"));
+	}
+
+	@Test
+	void workMayCloseItsOwnJob() throws Exception {
+		CompletableFuture<Job> job = new CompletableFuture<>();
+		job.complete(dd.lead("e", "", (_, stop) -> {
+			job.join().close();
+			hadStopSignal.complete(stop.getCount() == 0);
+		}));
+
+		assertTrue(resultOf(hadStopSignal));
+		job.join().close();
+		assertEquals(1, releases());
+	}
+
+	/** Starts a standby, and returns when its long poll is open. An interrupt of that poll gets this reply. */
+	private Job standby(FakeNetwork.Server afterInterrupt) throws InterruptedException {
+		CountDownLatch isPolling = new CountDownLatch(1);
+		onCampaign = (to, request) -> {
+			if (!request.body().containsKey("wait")) return FakeNetwork.problem(409, "held", 0);
+
+			isPolling.countDown();
+			assertThrows(InterruptedException.class, new CountDownLatch(1)::await);
+			return afterInterrupt.handle(to, request);
+		};
+
+		Job job = dd.lead("e", "", this::blockUntilInterrupted);
+		await(isPolling);
+		return job;
+	}
+
+	/** The JVM may halt right afterwards. */
+	@Test
+	void standbyHasLeftTheQueueWhenCloseReturns() throws Exception {
+		Job job = standby((_, _) -> {
+			throw new InterruptedException();
+		});
+		CompletableFuture<Thread> releasedIn = new CompletableFuture<>();
+		network.server = (_, request) -> {
+			releasedIn.complete(Thread.currentThread());
+			return FakeNetwork.success(request);
+		};
+
+		job.close();
+
+		assertEquals("doubledutch-job-e", resultOf(releasedIn).getName());
+	}
+
+	@Test
+	void grantThatRacesWithTheStopIsReleasedWithoutACall() throws Exception {
+		Job job = standby((_, request) -> {
+			Thread.currentThread().interrupt();
+			return FakeNetwork.success(request);
+		});
+
+		job.close();
+
+		assertFalse(leading.isDone());
+		assertEquals(1, releases());
+	}
+
+	@Test
+	void outageAtTheStartIsLoggedWithItsEnd() throws Exception {
+		onCampaign = (_, _) -> new Reply.Failed("connection refused", false, false);
+		dd.lead("e", "", this::blockUntilInterrupted);
+		clock.advance(20, 1);
+
+		onCampaign = (_, request) -> FakeNetwork.success(request);
+		clock.jump(5);
+
+		resultOf(leading);
+		assertLinesMatch(List.of("cannot run jobs.*connection refused", "can run jobs again"), log.containing(" jobs"));
+	}
+
+	@Test
+	void rejectionAtTheStartFreesTheName() {
+		onCampaign = (_, _) -> FakeNetwork.problem(403, "forbidden", 0);
+
+		for (int i = 0; i < 2; i++) assertThrows(RefusedException.class, () -> dd.lead("e", "", (_, _) -> {}));
+	}
+
+	@Test
+	void optionsThatSuitNoElectionAreRejected() {
+		List<LockRequest> requests = List.of(
+				dd.request("e"),
+				dd.candidacy("e", "").key(DoubleDutch.newKey()),
+				dd.candidacy("e", "").waitAtMost(Duration.ZERO),
+				dd.candidacy("e", "").withoutRenewal(),
+				dd.candidacy("e", "").shared(),
+				dd.candidacy("e", "").slots(2),
+				dd.candidacy("e", "").any(1),
+				dd.candidacy("e", "").and("f"));
+
+		for (LockRequest request : requests) assertThrows(IllegalArgumentException.class, () -> request.lead((_, _) -> {}));
+		assertEquals(List.of(), network.requests);
+	}
+}
