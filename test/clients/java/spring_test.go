@@ -3,36 +3,46 @@
 package java
 
 import (
-	"fmt"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/test/support/document"
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
-// jobStarted matches the log line of a job's start, and captures the job's name.
-var jobStarted = regexp.MustCompile(`(invoices|report): started with fencing token \d+`)
+// minRunInterval tells two periods of a job from two runs in one. A job keeps its lock for 15 seconds,
+// but its instance may log the start much later than it got the lock.
+const minRunInterval = 5 * time.Second
 
-// startedJobs returns the sorted names of the jobs that have started, once for each run.
-func startedJobs(logs ...*harness.Output) (jobs []string) {
-	for _, l := range logs {
-		for _, run := range jobStarted.FindAllStringSubmatch(l.String(), -1) {
-			jobs = append(jobs, run[1])
+// loggedAt returns the sorted times of the lines in Spring Boot's logs that contain text.
+func loggedAt(t *testing.T, text string, logs ...*harness.Output) (times []time.Time) {
+	t.Helper()
+	for _, log := range logs {
+		for line := range strings.Lines(log.String()) {
+			if !strings.Contains(line, text) {
+				continue
+			}
+
+			stamp, _, _ := strings.Cut(line, " ")
+			at, err := time.Parse(time.RFC3339, stamp)
+			if err != nil {
+				t.Fatal(err)
+			}
+			times = append(times, at)
 		}
 	}
-	slices.Sort(jobs)
-	return jobs
+	slices.SortFunc(times, time.Time.Compare)
+	return times
 }
 
 // testSpringBoot builds examples/spring-boot outside the repository, starts two instances, and
-// kills one in the middle of a job. Both jobs must run exactly once per period, before and after
-// the kill.
+// kills one in the middle of a job. The other must take over both jobs, and no job may run twice in a
+// period.
 func testSpringBoot(t *testing.T, w *workspace) {
 	home := filepath.Join(w.dir, "elsewhere")
 	if out, err := exec.CommandContext(t.Context(), "cp", "-a", filepath.Join(w.clone(), "examples", "spring-boot"), home).CombinedOutput(); err != nil {
@@ -46,15 +56,20 @@ func testSpringBoot(t *testing.T, w *workspace) {
 	var logs []*harness.Output
 	for range 2 {
 		instance, log := harness.Background(t, harness.Command{
-			Argv: []string{"java", "-XX:TieredStopAtLevel=1", "-jar", filepath.Join(home, "target", "jobs-1.jar")},
-			Env:  []string{"DOUBLEDUTCH_SERVER=http://" + server.Address},
+			Argv: []string{
+				"java", "-XX:TieredStopAtLevel=1", "-jar", filepath.Join(home, "target", "jobs-1.jar"),
+				// The invoices cannot finish before the kill, and leave a thread for the report.
+				"--invoices.duration=1h", "--spring.task.scheduling.pool.size=2",
+			},
+			Env: []string{"DOUBLEDUTCH_SERVER=http://" + server.Address},
 		})
 		instances = append(instances, instance)
 		logs = append(logs, log)
 	}
 
-	both := func() bool { return len(startedJobs(logs...)) >= 2 }
-	harness.EventuallyWithin(t, hang, "both jobs have started", both)
+	harness.EventuallyWithin(t, hang, "the invoices have started", func() bool {
+		return len(loggedAt(t, "invoices: started", logs...)) > 0
+	})
 	victim := 0
 	if strings.Contains(logs[1].String(), "invoices: started") {
 		victim = 1
@@ -63,17 +78,20 @@ func testSpringBoot(t *testing.T, w *workspace) {
 		t.Fatal(err)
 	}
 	<-instances[victim].Ended()
-	if strings.Contains(logs[victim].String(), "invoices: finished") {
-		t.Fatal("the instance finished its job before it was killed")
-	}
+
 	survivor := logs[1-victim]
-	first := fmt.Sprint(startedJobs(logs...))
-	before := len(startedJobs(survivor))
+	reports := len(loggedAt(t, "report: finished", survivor))
 	harness.EventuallyWithin(t, hang, "the surviving instance has run both jobs", func() bool {
-		return len(startedJobs(survivor)) >= before+2 && strings.Contains(survivor.String(), "invoices: finished")
+		return strings.Contains(survivor.String(), "invoices: started") && len(loggedAt(t, "report: finished", survivor)) > reports
 	})
-	if all := fmt.Sprint(startedJobs(logs...)); first != "[invoices report]" || all != "[invoices invoices report report]" {
-		t.Errorf("got runs %s before the kill and %s in total, want each job once and then twice", first, all)
+
+	for _, job := range []string{"invoices", "report"} {
+		starts := loggedAt(t, job+": started with fencing token", logs...)
+		for i := 1; i < len(starts); i++ {
+			if starts[i].Sub(starts[i-1]) < minRunInterval {
+				t.Errorf("%s has run twice in one period, at %v and at %v", job, starts[i-1], starts[i])
+			}
+		}
 	}
 	t.Logf("killed:\n%s\nsurvivor:\n%s", logs[victim], survivor)
 }

@@ -2,11 +2,13 @@ package jobs;
 
 import io.github.doubledutch.DoubleDutch;
 import io.github.doubledutch.shedlock.DoubleDutchLockProvider;
+import java.time.Duration;
 import net.javacrumbs.shedlock.core.LockProvider;
 import net.javacrumbs.shedlock.spring.annotation.EnableSchedulerLock;
 import net.javacrumbs.shedlock.spring.annotation.SchedulerLock;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
+import org.springframework.beans.factory.annotation.Value;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.context.annotation.Bean;
@@ -28,6 +30,10 @@ import org.springframework.scheduling.annotation.Scheduled;
 public class Jobs {
 	private static final Logger LOG = LoggerFactory.getLogger(Jobs.class);
 
+	/** How long sending the invoices takes. */
+	@Value("${invoices.duration:3s}")
+	private Duration invoicesDuration;
+
 	public static void main(String[] arguments) {
 		SpringApplication.run(Jobs.class, arguments);
 	}
@@ -47,7 +53,7 @@ public class Jobs {
 	@SchedulerLock(name = "invoices", lockAtLeastFor = "15s")
 	void sendInvoices() throws InterruptedException {
 		LOG.info("invoices: started with fencing token {}", DoubleDutchLockProvider.lease().token());
-		Thread.sleep(3000);
+		Thread.sleep(invoicesDuration);
 		LOG.info("invoices: finished");
 	}
 
