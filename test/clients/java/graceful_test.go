@@ -23,10 +23,9 @@ import (
 // hang is a timeout that only a hang reaches, even on an overloaded machine.
 const hang = 2 * time.Minute
 
-// testGracefulShutdown sends SIGTERM to a Spring Boot application whose requests are waiting for a
-// lock. Spring waits for them, so each must get the lock in turn and succeed. One of them holds a
-// second lock meanwhile, which must survive an outage during the shutdown.
-func testGracefulShutdown(t *testing.T, w *workspace) {
+// buildOrders builds the application in testdata/orders, and returns its jar.
+func buildOrders(t *testing.T, w *workspace) string {
+	t.Helper()
 	home := filepath.Join(w.dir, "orders")
 	if err := os.CopyFS(home, os.DirFS("testdata/orders")); err != nil {
 		t.Fatal(err)
@@ -34,12 +33,19 @@ func testGracefulShutdown(t *testing.T, w *workspace) {
 	if output, err := w.maven(t, home, "package"); err != nil {
 		t.Fatalf("mvn: %v\n%s", err, output)
 	}
+	return filepath.Join(home, "target", "orders-1.jar")
+}
+
+// testGracefulShutdown sends SIGTERM to a Spring Boot application whose requests are waiting for a
+// lock. Spring waits for them, so each must get the lock in turn and succeed. One of them holds a
+// second lock meanwhile, which must survive an outage during the shutdown.
+func testGracefulShutdown(t *testing.T, w *workspace, ordersJar string) {
 	addresses := harness.FreeAddresses(2)
 	server, ca := startTLSServer(t, w.program, addresses[0])
 	host, port, _ := strings.Cut(addresses[1], ":")
 	app, appLog := harness.Background(t, harness.Command{
 		Argv: []string{
-			"java", "-XX:TieredStopAtLevel=1", "-jar", filepath.Join(home, "target", "orders-1.jar"),
+			"java", "-XX:TieredStopAtLevel=1", "-jar", ordersJar,
 			"--server.address=" + host, "--server.port=" + port, "--spring.lifecycle.timeout-per-shutdown-phase=2m",
 		},
 		Env: []string{"DOUBLEDUTCH_SERVER=" + server.URL, "DOUBLEDUTCH_CA_CERT=" + ca},
@@ -65,9 +71,7 @@ func testGracefulShutdown(t *testing.T, w *workspace) {
 		return err == nil && info.QueueLength == len(want)
 	})
 
-	if err := app.Signal(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
+	terminate(t, app)
 	awaitOutput(t, appLog, "Commencing graceful shutdown")
 	time.Sleep(time.Second) // the longest that the client's own shutdown hook runs
 	freeze(t, server, 5*time.Second)
@@ -81,9 +85,7 @@ func testGracefulShutdown(t *testing.T, w *workspace) {
 	if slices.Sort(got); !slices.Equal(got, want) {
 		t.Errorf("got the responses %q, want %q", got, want)
 	}
-	if _, err := app.Exit(hang); err != nil {
-		t.Fatal(err)
-	}
+	awaitExit(t, app)
 	for _, name := range []string{"orders", "batch"} {
 		if info, err := c.Get(t.Context(), name); err != nil || info.Held {
 			t.Errorf("got %+v and the error %v after the exit, want the lock %q to be free", info, err, name)
