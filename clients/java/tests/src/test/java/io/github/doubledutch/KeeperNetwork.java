@@ -42,7 +42,8 @@ final class KeeperNetwork implements Clock, Transport {
 	final List<Sent> sent = new CopyOnWriteArrayList<>();
 	/** The hosts whose idle connections have been dropped. */
 	final List<String> dropped = new CopyOnWriteArrayList<>();
-	final ClientContext context = DoubleDutch.builder("http://a:7333,http://b:7333")
+	/** No other test has this port, so it identifies the client's lines in the log. */
+	final ClientContext context = DoubleDutch.builder("http://a:7042,http://b:7042")
 			.environment(Map.of()).owner("test").clock(this).transport(this).context();
 	/** Returns the reply to the keeper, or null to leave the request open. */
 	volatile Function<Sent, Reply> onRenewal = _ -> null;

@@ -143,8 +143,9 @@ class KeeperTest {
 
 		try (CapturedLog log = new CapturedLog()) {
 			network.runUntilRequest(4);
-			SharedServer.await("it is logged", () -> log.containing("http://a:7333; every").size() == warnings);
-			assertEquals(warnings, log.containing("must accept POST /v1/renew").size());
+			String warning = ":7042; every server and proxy must accept POST /v1/renew";
+			SharedServer.await("it is logged", () -> log.containing(warning).size() >= warnings);
+			assertEquals(warnings, log.containing(warning).size());
 		}
 
 		lease.check();
