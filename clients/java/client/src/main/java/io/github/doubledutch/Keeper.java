@@ -127,12 +127,19 @@ final class Keeper {
 
 		List<KeeperRequest> requests = new ArrayList<>();
 		for (List<KeeperSchedule> part : KeeperRequest.split(due)) {
-			boolean mayStayOpen = open.size() < MAX_OPEN_REQUESTS;
-			KeeperRequest request = new KeeperRequest(this, api, part, node.choose(now), now, mayStayOpen, failures);
+			KeeperRequest request = new KeeperRequest(this, api, part, node.choose(now), now, limit(now), failures);
 			requests.add(request);
 			open.add(request);
 		}
 		return requests;
+	}
+
+	/** Returns the limit for a new request. One long request is enough to await a very slow server. */
+	private KeeperRequest.Limit limit(double now) {
+		if (open.size() >= MAX_OPEN_REQUESTS) return KeeperRequest.Limit.PATIENCE;
+
+		boolean hasOlderLongRequest = open.stream().anyMatch(request -> request.sent < now && request.isLong());
+		return hasOlderLongRequest ? KeeperRequest.Limit.TRY_TIMEOUTS : KeeperRequest.Limit.TIME_LEFT;
 	}
 
 	/** Returns the leases to send now. If any is due, that includes those that soon will be. */

@@ -25,13 +25,19 @@ final class KeeperRequest {
 	/** Half of the body that a server accepts. That is also fewer than its 1,000 elements. */
 	static final int MAX_BYTES = 32 << 10;
 	private static final int EMPTY_BYTES = "{\"renewals\":[]}".length();
-	/**
-	 * A request stays open for as long as it can help a lease, but for at least one try timeout, and for
-	 * at most this many. Ending it closes its connection, which an overloaded server may not replace.
-	 */
 	private static final int MAX_TRY_TIMEOUTS = 5;
 	/** How many sessions of one response are checked at a time. */
 	static final int MAX_CHECKS = 8;
+
+	/** How long a request may stay open. Ending it closes its connection, which an overloaded server may not replace. */
+	enum Limit {
+		/** As long as it can help a lease, but at least one try timeout. */
+		TIME_LEFT,
+		/** Likewise, but at most five try timeouts. */
+		TRY_TIMEOUTS,
+		/** Until it is overdue. */
+		PATIENCE
+	}
 
 	/** In the order of the body. */
 	final List<KeeperSchedule> schedules;
@@ -54,10 +60,9 @@ final class KeeperRequest {
 	 * Records the leases as sent. The caller holds the keeper's monitor.
 	 *
 	 * @param schedules sorted by their time left
-	 * @param mayStayOpen whether the request may outlast its shortest patience
 	 */
 	KeeperRequest(Keeper keeper, ApiClient api, List<KeeperSchedule> schedules, Endpoint server, double now,
-			boolean mayStayOpen, int earlierFailures) {
+			Limit limit, int earlierFailures) {
 		this.keeper = keeper;
 		this.api = api;
 		this.schedules = schedules;
@@ -70,12 +75,21 @@ final class KeeperRequest {
 			shortestPatience = Math.min(shortestPatience, schedule.recordSent(now, tryTimeout));
 		}
 
-		double usefulFor = Math.clamp(schedules.getLast().timeLeft, tryTimeout, MAX_TRY_TIMEOUTS * tryTimeout);
-		timeout = mayStayOpen ? usefulFor : shortestPatience;
+		double usefulFor = Math.max(schedules.getLast().timeLeft, tryTimeout);
+		timeout = switch (limit) {
+			case TIME_LEFT -> usefulFor;
+			case TRY_TIMEOUTS -> Math.min(usefulFor, MAX_TRY_TIMEOUTS * tryTimeout);
+			case PATIENCE -> shortestPatience;
+		};
 		queueWait = QueueWait.within(timeout);
 		sent = now;
 		overdueAt = now + shortestPatience;
 		endsAt = now + timeout;
+	}
+
+	/** Returns whether it stays open for longer than {@link Limit#TRY_TIMEOUTS} would allow. */
+	boolean isLong() {
+		return timeout > MAX_TRY_TIMEOUTS * api.settings.tryTimeout();
 	}
 
 	/** Divides leases into parts that each fit into one request, and keeps their order. */

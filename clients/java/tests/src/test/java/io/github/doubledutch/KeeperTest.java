@@ -90,7 +90,8 @@ class KeeperTest {
 		network.runUntilRequest(4);
 		assertArrayEquals(new double[] {3, 3, 3}, network.gaps(), TICK);
 		assertEquals(List.of("a", "b", "a", "b"), network.hosts());
-		assertEquals(15, first.timeout());
+		assertEquals(29.2 - first.at(), first.timeout(), 0.01);
+		assertEquals(15, network.sent.get(1).timeout(), "only the oldest request awaits a very slow server");
 
 		network.respond(first, first.renewed(30));
 		assertEquals(first.at() + 29.2 - network.now(), lease.remaining().toMillis() / 1000d, 0.01);
