@@ -10,7 +10,7 @@ import (
 
 func TestServerLogsTheLimitsThatItDerivesFromItsMemory(t *testing.T) {
 	t.Parallel()
-	r := startServer(t, doubledutch(t, "--volatile").withEnv("GOMEMLIMIT=100MiB", "DOUBLEDUTCH_MAX_CONNECTIONS=99"))
+	r := startServer(t, doubledutch(t, "--volatile").withEnv("GOMEMLIMIT=120MiB", "DOUBLEDUTCH_MAX_CONNECTIONS=99"))
 	r.awaitLog(`"max_task_memory":20971520,"max_locks":10000,"max_connections":99`)
 }
 
