@@ -15,6 +15,7 @@ returned True.
 """
 
 import enum
+import logging
 from typing import Any
 
 from ..call.flow import Flow, Settings
@@ -67,8 +68,10 @@ def defer_release(
             return False
         case Ending.NEVER:
             _leave_to_expire(held)
-        case Ending.AFTER_WORK | Ending.AT_EXPIRY:
-            _release_after(held, running, report)
+        case Ending.AFTER_WORK:  # the application may not know of that work, which can be a monitoring agent's thread
+            _release_after(held, running, report, logging.WARNING)
+        case Ending.AT_EXPIRY:
+            _release_after(held, running, report, logging.INFO)
     return True
 
 
@@ -117,14 +120,14 @@ def _leave_to_expire(held: Expiring) -> None:
     held._mark_ended()
 
 
-def _release_after(held: Expiring, running: list[Work], report: deferred.Release | None) -> None:
+def _release_after(held: Expiring, running: list[Work], report: deferred.Release | None, log_level: int) -> None:
     """Ends the lease, and sends its release or `report` later, once `running` has ended."""
     # A lock in a session does not expire by itself, so it is released at `expiry` at the latest.
     clock = held._runner.settings.clock
     expiry = clock() + held._validity.remaining_on_server()
     work = Work(running[0].what, lambda: clock() < expiry and any(part.is_running() for part in running))
     message = "%s is no longer renewed, but is not released yet, because %s may still be running"
-    log.info(message, held._what, work.what)
+    log.log(log_level, message, held._what, work.what)
 
     # The session must wait for this work too, because its end would release the lock.
     session_waits_for = set() if held._session is None else held._session._deferred_in_locks
