@@ -263,6 +263,14 @@ class AsyncioTest(LeadCase):
         self.run_with_client(main)
         self.assertEqual(self.logged(), [])
 
+    def test_lead_returns_if_its_job_is_stopped_before_the_first_campaign(self) -> None:
+        async def main(dd: aio.Client) -> None:
+            asyncio.get_running_loop().call_soon(lambda: dd._jobs.all()[0]._begin_stop())
+            self.assertEqual(repr(await dd.lead("leader", mock.AsyncMock(), ttl=TTL)), "<Job leader stopped>")
+
+        self.run_with_client(main)
+        self.assertEqual(self.server.received, [])
+
     def test_cancelled_lead_leaves_no_job_behind(self) -> None:
         self.server.act = lambda received: eventually("it gives up", self.releases) and lock_server(received)
         function = mock.AsyncMock()

@@ -46,6 +46,7 @@ class ElectionJob(Candidacy, Job):
             if self._jobs.outage.is_ongoing:  # twenty jobs must not wait for twenty timeouts
                 self._first_result.set_result(None)
             self._repeater = self._runner.start(self._repeat())
+            self._repeater.add_done_callback(lambda _: self._let_lead_return())  # another task may stop the job
             if rejection := await self._first_result:
                 raise rejection
         except BaseException:
@@ -65,13 +66,10 @@ class ElectionJob(Candidacy, Job):
 
     async def _repeat(self) -> None:
         tracing.detach()
-        try:
-            while self._is_active():
-                self._attempt = self._runner.start(self._campaign_and_serve())
-                await asyncio.wait([self._attempt])
-                await asyncio.sleep(max(self._next_campaign - self._settings.clock(), 0.0))
-        finally:
-            self._let_lead_return()
+        while self._is_active():
+            self._attempt = self._runner.start(self._campaign_and_serve())
+            await asyncio.wait([self._attempt])
+            await asyncio.sleep(max(self._next_campaign - self._settings.clock(), 0.0))
 
     async def _campaign_and_serve(self) -> None:
         is_first = not self._first_result.done()
