@@ -36,9 +36,9 @@ clients = [doubledutch.Client(url, ttl=600) for _ in range(60)]
 leases = [client.lock(f"{number}") for client in clients for number in range(3)]
 await_renewal(*leases)
 doubledutch.keeper.schedule.RENEW_AFTER = 1 / 3
-while threading.active_count() > 2:  # the requests end
+while len(threads := threading.enumerate()) > 2:  # the requests end
     time.sleep(0.01)
-print(*sorted(thread.name for thread in threading.enumerate()), sum(lease.release() for lease in leases))
+print(*sorted(thread.name for thread in threads), sum(lease.release() for lease in leases))
 """
         self.assertEqual(self.run_program(text), b"MainThread doubledutch-keeper 180\n")
 

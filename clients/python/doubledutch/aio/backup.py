@@ -18,6 +18,7 @@ from ..call.flow import MAX_SLEEP, Flow
 from ..call.runner import Runner as BlockingRunner
 from ..keeper.keeper import Keeper
 from ..keeper.renewing import Renewal
+from ..keeper.schedule import usual_pause
 from ..keeper.thread import keeper_of
 from ..values.interruptions import is_interruption
 from ..values.safe_log import log
@@ -59,9 +60,10 @@ class Backup(Keeper):
         return self._in_thread
 
     def _pause_of(self, renewal: Renewal) -> float:
-        thread_has_only_failed = self._in_thread.first_success == math.inf and self._in_thread.last_failure > -math.inf
-        if not self._has_thread or thread_has_only_failed:
+        if not self._has_thread:
             return super()._pause_of(renewal)
+        if self._in_thread.first_success == math.inf and self._in_thread.last_failure > -math.inf:
+            return usual_pause(renewal)  # without jitter, so that the thread gets its turn first, and can recover
         return renewal.validity.ttl * BACKUP_AFTER
 
     def _step_by(self, moment: float) -> None:
