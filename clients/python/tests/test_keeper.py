@@ -151,11 +151,11 @@ class ScheduleTest(KeeperCase):
 
     def test_lease_that_has_joined_early_is_retried_without_waiting_for_its_pause(self) -> None:
         self.without_jitter()
-        self.script((0, REFUSED), 0)
+        self.results["joins"] = FORBIDDEN
         self.hold("first")
         self.world.at(2, lambda: self.hold("joins"))
-        self.world.run(11)
-        self.assertEqual(names_in(self.sent[1][1]), ["first", "joins"])
+        self.world.run(12)
+        self.assertEqual(self.times(), [10, 11.5])
 
     def test_earlier_error_explains_the_expiry_better_than_a_timeout(self) -> None:
         self.script((0, problem(401, "unauthorized")))
@@ -325,15 +325,17 @@ class NodeTest(KeeperCase):
         self.hold()
         self.world.run(30)
         self.assertEqual((self.hosts(), self.world.closed_idle), (["n0", "n1", "n1"], [(13, "n0")]))
+        self.assertEqual(self.world.spared_within, [3], "a connection that has had a response since the request works")
 
     def test_keeps_the_connections_only_after_a_temporary_error(self) -> None:
-        for reply, closed in ((problem(503, "overloaded"), []), (problem(404, "not_found"), [(10, "n0")])):
+        for reply, closed in ((problem(503, "overloaded"), []), (problem(404, "not_found"), [(11, "n0")])):
             with self.subTest(reply=reply):
                 self.setUp()
-                self.script((0, reply), 0)
+                self.script((1, reply), 0)
                 self.hold()
                 self.world.run(15)
                 self.assertEqual((self.hosts(), self.world.closed_idle), (["n0", "n1"], closed))
+                self.assertFalse(any(self.world.spared_within))
 
     def test_stays_at_a_node_that_has_renewed_something_since_the_overdue_request_was_sent(self) -> None:
         self.script(2.9, None, 0)
