@@ -38,7 +38,7 @@ func anchors(text string) map[string]bool {
 func TestLinks(t *testing.T) {
 	const root = "../../.."
 	var pages []string
-	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "clients/*/*.md", "test/*.md", "test/*/*.md", "test/*/*/*.md", "bench/*.md", "tools/site/front.md"} {
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "clients/*/*.md", "test/*.md", "test/*/*.md", "test/*/*/*.md", "bench/*.md", "examples/*/*.md", "tools/site/front.md"} {
 		found, err := filepath.Glob(filepath.Join(root, pattern))
 		if err != nil {
 			t.Fatal(err)
