@@ -25,6 +25,7 @@ type replica struct {
 
 	mu        sync.Mutex
 	succeeded map[string]int // successful requests, by their method and by the last segment of their path
+	wasQueued bool           // a response has had a queue position
 }
 
 func startServer(t *testing.T) *harness.Server {
@@ -53,6 +54,7 @@ func (r *replica) record(response *http.Response) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
+	r.wasQueued = r.wasQueued || response.StatusCode == http.StatusAccepted
 	if response.StatusCode == http.StatusOK {
 		r.succeeded[path.Base(response.Request.URL.Path)]++
 		r.succeeded[response.Request.Method]++
@@ -66,6 +68,12 @@ func (r *replica) count(operation string) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.succeeded[operation]
+}
+
+func (r *replica) isQueued() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.wasQueued
 }
 
 func (r *replica) serveWork(_ http.ResponseWriter, request *http.Request) {

@@ -41,13 +41,9 @@ func TestPythonShutdownRecipes(t *testing.T) {
 	for _, mark := range []string{"sigterm-python", "sigterm-asyncio"} {
 		t.Run(mark, func(t *testing.T) {
 			t.Parallel()
-			testShutdownRecipe(t, pythonRecipe(t, mark))
+			testShutdownRecipe(t, pythonRecipe(t, shutdownPage, mark))
 		})
 	}
-	t.Run("sigterm-python-election", func(t *testing.T) {
-		t.Parallel()
-		testLeaderFinishesItsJob(t, pythonRecipe(t, "sigterm-python-election"))
-	})
 }
 
 // testLeaderFinishesItsJob sends SIGTERM to a leader in the middle of a run of its job. It must
@@ -68,9 +64,9 @@ func testLeaderFinishesItsJob(t *testing.T, command harness.Command) {
 }
 
 // pythonRecipe returns the command that runs a recipe with the client's sources.
-func pythonRecipe(t *testing.T, mark string) harness.Command {
+func pythonRecipe(t *testing.T, page, mark string) harness.Command {
 	dir := copyApplication(t, "python/wsgi")
-	saveExample(t, shutdownPage, mark, dir+"/worker.py")
+	saveExample(t, page, mark, dir+"/worker.py")
 
 	return harness.Command{
 		Argv: []string{installed(t, "bin/python/bin/python"), "-B", "-u", dir + "/worker.py"},
