@@ -226,6 +226,20 @@ describe("the renewal thread", { ...needsServer, concurrency: 4 }, () => {
 		await program.says("exits");
 	});
 
+	it("has a backup whose requests belong to no caller's context", async (t) => {
+		const program = new Program(await startStub(t, () => undefined), `
+			threads.Worker = function () { throw new Error("denied"); };
+			const storage = new (require("node:async_hooks").AsyncLocalStorage)();
+			await storage.run("acquirer", () => new Client().lock("a", { ttl }));
+			setInterval(() => {}, 1e6);
+			require("node:diagnostics_channel").subscribe("http.client.request.created", ({ request }) => {
+				say([request.path, storage.getStore() ?? "none"]);
+				process.exit();
+			});`);
+
+		await program.says(["/v1/renew", "none"]);
+	});
+
 	it("renews a claim that was lost in an outage, for as long as its function runs", async () => {
 		const server = await new Server([]).start().ready();
 		const program = new Program(server, `
