@@ -1,4 +1,4 @@
-"""Classifies the result of an attempt, as test/clients/conformance/RULES.md defines it."""
+"""Classifies the result of an attempt, as docs/clients/writing-a-client.md defines it."""
 
 import enum
 

@@ -1,4 +1,4 @@
-# The rule for the error "unavailable" in RULES.md. After kill_connections with no_leader, the proxy
+# The rule for the error "unavailable" in docs/clients/writing-a-client.md. After kill_connections with no_leader, the proxy
 # acts like a Kubernetes Service: old connections stay on a partitioned node, and new ones work.
 
 - name: holder leaves an unready node
