@@ -4,6 +4,7 @@ import static io.github.doubledutch.SharedServer.await;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.github.doubledutch.transport.CrowdedNetwork;
 import java.util.List;
@@ -77,10 +78,13 @@ class BurstShutdownTest {
 		crowded.startBurst();
 		Caller holder = Caller.start(lease::close);
 		await(crowded.backgroundIsQueued);
+		List<ShutdownHook.Resource> awaited = ShutdownHook.snapshot().stream().filter(Unsent.class::isInstance).toList();
 
 		holder.interrupt();
 		dd.close();
-		assertEquals(1, countUnsent());
+		await("the release is repeated in the background", () -> crowded.lanes.size() == 3);
+		assertEquals(1, awaited.size());
+		assertTrue(ShutdownHook.snapshot().containsAll(awaited), "a shutdown that has begun would no longer wait");
 
 		crowded.endBurst();
 		holder.join();
