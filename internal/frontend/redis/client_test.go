@@ -52,6 +52,16 @@ func TestSuppressedRepliesAreNotSent(t *testing.T) {
 	})
 }
 
+// A pool resets a connection before it lends it again.
+func TestResetEndsEveryLogin(t *testing.T) {
+	c := newServer(t).connectAs(&command.AccessToken{Name: "web", Rights: []string{"lock:*"}})
+	c.expect("+OK", "AUTH", "web")
+
+	c.expect("+RESET", "RESET")
+
+	c.expect("-NOAUTH", "PING")
+}
+
 // The listener sets Reidentify if the node could not yet look up the client's certificate.
 func TestCertificateDoesNotReplaceALaterLogin(t *testing.T) {
 	withServer(t, func(t *testing.T, s *testServer) {

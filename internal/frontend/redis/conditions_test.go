@@ -15,14 +15,18 @@ func TestCommandThatIsRejectedOrDoesNotMatchChangesNothing(t *testing.T) {
 	const state = "return {redis.call('get', 'a'), redis.call('pttl', 'a'), redis.call('hget', 'h', 'me'), redis.call('dbsize')}"
 
 	for request, want := range map[string]string{
-		"DELEX a IFNE x":         ":0",
-		"DELEX a IFEQ y":         ":0",
-		"DELEX a IFEQ":           "-ERR syntax error",
-		"DELEX h IFNE y":         "-WRONGTYPE",
-		"DELIFEQ a x y":          "-ERR wrong number of arguments",
-		"SET a x IFNE x PX 5000": "-ERR syntax error",
-		"SET a x IFEQ":           "-ERR syntax error",
-		"SET a x NX IFEQ x":      "-ERR syntax error",
+		"DELEX a IFNE x":            ":0",
+		"DELEX a IFEQ y":            ":0",
+		"DELEX a IFEQ":              "-ERR syntax error",
+		"DELEX h IFNE y":            "-WRONGTYPE",
+		"EVAL a":                    "-ERR wrong number of arguments",
+		"DELIFEQ a x y":             "-ERR wrong number of arguments",
+		"SET a x IFNE x PX 5000":    "-ERR syntax error",
+		"EXISTS a IFEQ x":           ":1",
+		"SET a x IFEQ x NX PX 5000": "-ERR syntax error",
+		"SET b x NX XX PX 5000":     "-ERR syntax error",
+		"SET a x IFEQ":              "-ERR syntax error",
+		"SET a x NX IFEQ x":         "-ERR syntax error",
 		"SET " + tokenKeyPrefix + "a 1 NX PX 5000":   "-UNSUPPORTED",
 		"SET b 1 NX XX 5000":                         "-ERR syntax error",
 		"INCR " + tokenKeyPrefix + "{a}":             "-UNSUPPORTED",
@@ -88,6 +92,7 @@ func TestLeaseThatImitatesAKeyIsForeign(t *testing.T) {
 	c.expect("-LOCKED", "PEXPIRE", "string", "1")
 	c.expect("-LOCKED", "DEL", "hash")
 	c.expect(":0", "HEXISTS", "hash", "me")
+	c.expect("$-1", "LOCK.TOKEN", "string", "me")
 }
 
 func TestKeyExistsDuringItsLockDelay(t *testing.T) {
@@ -105,4 +110,34 @@ func TestKeyExistsDuringItsLockDelay(t *testing.T) {
 
 func TestValueThatIsReplacedInItsTransactionGetsNoFencingToken(t *testing.T) {
 	newServer(t).connect().expectMulti("[+OK $-1 +OK]", "SET a first", "LOCK.TOKEN a first", "SET a second")
+}
+
+func TestEmptyValueDiffersFromAnAbsentKey(t *testing.T) {
+	withServer(t, func(_ *testing.T, s *testServer) {
+		c := s.connect()
+		c.expect("$-1", "SET", "a", "x", "IFEQ", "")
+		c.expect("[:1]", "EVAL", "redis.call('set', 'a', '') return {redis.call('lock.token', 'a', '')}", "0")
+		c.expect(":0", "SETNX", "a", "x")
+		c.expect(":1", "DEL", "a")
+		c.expect(":0", "EXISTS", "a")
+	})
+}
+
+func TestFailedDeletionInMultiDeletesNothing(t *testing.T) {
+	s := newServer(t)
+	s.hold("a", "")
+	s.holdNatively("foreign", 0)
+	c := s.connect()
+
+	c.expectMulti("[-LOCKED", "DEL a foreign")
+
+	c.expect(":1", "EXISTS", "a")
+}
+
+func TestTransactionMayReadTheKeyOfAnotherIdentity(t *testing.T) {
+	s := newServer(t)
+	s.hold("theirs", "")
+	c := s.connectAs(&command.AccessToken{Name: "web", Rights: []string{"lock:mine", "look:*"}})
+
+	c.expectMulti("[x +OK]", "GET theirs", "SET mine 1")
 }

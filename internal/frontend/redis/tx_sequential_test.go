@@ -50,3 +50,12 @@ func TestSequentialRenewalForAnotherIdentityNeedsTheAuditLog(t *testing.T) {
 		c.expect(":60", "TTL", "a")
 	})
 }
+
+func TestSequentialCommitReportsAnUnknownOutcome(t *testing.T) {
+	s := newServer(t)
+	s.hold("a", "")
+	s.hold("b", "")
+	s.loseOutcomes.Store(true)
+
+	s.connect().expect(unknownOutcome, "FLUSHALL")
+}
