@@ -54,6 +54,8 @@ var (
 	disguised = map[string]header{
 		"as curl": {"User-Agent", "curl/7.88.1", "Accept", "*/*", "Accept-Language", "", "Accept-Encoding", "gzip, deflate"},
 		"as Node": {"User-Agent", "node", "Accept", "*/*", "Accept-Language", "*", "Accept-Encoding", "gzip, deflate"},
+
+		"as Node, in a secure context": {"User-Agent", "node", "Accept-Language", "*", "Sec-Fetch-Mode", "cors", "Sec-Fetch-Site", "same-origin"},
 	}
 )
 
@@ -106,6 +108,16 @@ func TestGuardAllowsApplications(t *testing.T) {
 					t.Errorf("%s, %s %s at %s: %d", who, c[0], c[1], host, got)
 				}
 			}
+		}
+	}
+}
+
+// URLSession on macOS sends Accept-Language as a browser does, but is not one.
+func TestGuardAllowsApplicationsWithALanguageAtTheServersAddress(t *testing.T) {
+	ask := asker(t, defaultConfig)
+	for _, agent := range []header{nil, {"User-Agent", "app/1 CFNetwork/3826 Darwin/25.0.0"}} {
+		if got := ask("GET", own, textPath, agent, header{"Accept-Language", "en-GB,en;q=0.9"}); got != 200 {
+			t.Errorf("%v: %d", agent, got)
 		}
 	}
 }
