@@ -62,6 +62,7 @@ func TestRestoreStartsAnEpochOnlyIfTheClockIsNotEnough(t *testing.T) {
 		"version 11 in epoch 3":          {11, backupTime, 3 << 40, anHourLater, 4, 4<<40 + anHourIntoEpoch},
 		"version 11 and a higher epoch":  {11, backupTime, 0, anHourLater, 100, 100<<40 + anHourIntoEpoch},
 		"version 11 on a slow machine":   {11, backupTime, 0, backupTime, 0, leadOfBackup},
+		"version 11 in 1970":             {11, backupTime, 0, time.Unix(60, 0), 0, leadOfBackup - 1<<37 - backupMillis},
 		"version 11, slow, in an epoch":  {11, backupTime, 0, backupTime, 100, 100<<40 + backupMillis},
 		"version 11 and centuries ahead": {11, backupTime, 0, backupTime.AddDate(500, 0, 0), 0, math.MaxInt64/10_000 + 1<<39},
 	} {
