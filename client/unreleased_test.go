@@ -34,6 +34,19 @@ func TestConfirmedReleaseDoesNotSettleALaterOneOfItsKey(t *testing.T) {
 	}
 }
 
+func TestRejectedReleaseIsRetriedUnlessTheKeyHoldsNothing(t *testing.T) {
+	for code, want := range map[string]bool{"not_held": false, "forbidden": true} {
+		var pending unreleased
+		release := pending.add("key", 0)
+
+		pending.finish(release, result{problem: &Problem{Code: code}}, 0)
+
+		if got := pending.startRetry(release); got != want {
+			t.Errorf("after %s, the release is retried: %t, want %t", code, got, want)
+		}
+	}
+}
+
 // A session with the application's ID may have existed before, with locks that are in use.
 func TestFailedOpenEndsOnlyASessionWithANewID(t *testing.T) {
 	for id, wantsEnd := range map[string]bool{"": true, NewKey(): false} {
@@ -93,6 +106,10 @@ func TestFailedAcquireReleasesWhatItsKeyMayHave(t *testing.T) {
 	}{
 		"the wait has ended":          {[]*fakeResponse{queued, problem(409, "held")}, false},
 		"a force-released grant":      {[]*fakeResponse{queued, problem(409, "broken")}, true},
+		"a revoked permission":        {[]*fakeResponse{queued, problem(403, "forbidden")}, true},
+		"a misrouted poll":            {[]*fakeResponse{queued, problem(404, "not_found")}, true},
+		"a proxy's 409":               {[]*fakeResponse{queued, {409, "conflict"}}, true},
+		"a session that has ended":    {[]*fakeResponse{queued, problem(404, "no_session")}, false},
 		"a number that is too old":    {[]*fakeResponse{problem(409, "request_too_old"), problem(403, "forbidden")}, true},
 		"a number that is taken":      {[]*fakeResponse{problem(409, "request_mismatch"), problem(403, "forbidden")}, true},
 		"a proxy's 408":               {[]*fakeResponse{{408, "timeout"}}, true},
@@ -101,6 +118,7 @@ func TestFailedAcquireReleasesWhatItsKeyMayHave(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, b *fixture) {
+				b.mayExpire = true // the fake server knows no sessions
 				session, _ := b.lockInSession(time.Hour)
 				var acquires atomic.Int32
 				var isReleased atomic.Bool

@@ -85,6 +85,48 @@ func TestRejectedHandOverReportsALossThatARenewalHasFoundMeanwhile(t *testing.T)
 	})
 }
 
+func TestHandOverEndsALeaseThatIsHandedOverOrGone(t *testing.T) {
+	for _, test := range []struct {
+		response           fakeResponse
+		wantErr, wantEnded error
+	}{
+		{fakeResponse{200, map[string]any{"released": true}}, nil, ErrReleased},
+		{problemResponse(404, "not_held"), ErrLost, ErrLost},
+	} {
+		inBubble(t, func(t *testing.T, b *fixture) {
+			lease := b.lock(b.client(), "x")
+			b.net.set(func(string, *http.Request) fault { return fault{response: &test.response} })
+
+			wantErr(t, lease.HandOver(t.Context(), "next"), test.wantErr)
+
+			wantErr(t, lease.Err(), test.wantEnded)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			wantErr(t, lease.Unlock(ctx), test.wantErr)
+		})
+	}
+}
+
+func TestClaimEndsEvenIfItsReportIsRejected(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		key := NewKey()
+		b.net.set(func(_ string, req *http.Request) fault {
+			if strings.HasSuffix(req.URL.Path, "/complete") {
+				return fault{response: new(problemResponse(400, "invalid_field"))}
+			}
+			return fault{response: &fakeResponse{200, map[string]any{"status": "claimed", "key": key, "ttl": 30, "expires_in": 30}}}
+		})
+		claim, _, err := b.client().Claim(t.Context(), "t", Key(key))
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		wantErr(t, claim.Complete(t.Context(), ""), ErrRefused)
+
+		wantErr(t, claim.Err(), ErrReleased)
+	})
+}
+
 func TestFunctionOfDoMayUnlock(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *fixture) {
 		err := b.client().Do(t.Context(), "x", func(ctx context.Context, lease *Lease) error { return lease.Unlock(ctx) })
