@@ -3,6 +3,7 @@ package client
 import (
 	"encoding/json"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -95,6 +96,16 @@ func queuePositionFor(t *testing.T, acquire *http.Request) *fakeResponse {
 	return &fakeResponse{http.StatusAccepted, map[string]any{"waiting": true, "key": body.Key}}
 }
 
+// hasSequenceNumber cannot use Header.Get, because the name is not in its canonical form.
+func hasSequenceNumber(req *http.Request) bool {
+	for name := range req.Header {
+		if strings.EqualFold(name, "Idempotency-Key") {
+			return true
+		}
+	}
+	return false
+}
+
 // A lock key that is left behind in a session keeps its lock for as long as the session lasts.
 func TestFailedAcquireReleasesWhatItsKeyMayHave(t *testing.T) {
 	queued := &fakeResponse{status: http.StatusAccepted}
@@ -112,6 +123,8 @@ func TestFailedAcquireReleasesWhatItsKeyMayHave(t *testing.T) {
 		"a session that has ended":    {[]*fakeResponse{queued, problem(404, "no_session")}, false},
 		"a number that is too old":    {[]*fakeResponse{problem(409, "request_too_old"), problem(403, "forbidden")}, true},
 		"a number that is taken":      {[]*fakeResponse{problem(409, "request_mismatch"), problem(403, "forbidden")}, true},
+		"a proxy's 502":               {[]*fakeResponse{{502, "bad gateway"}}, true},
+		"a proxy's 429":               {[]*fakeResponse{{429, "slow down"}}, true},
 		"a proxy's 408":               {[]*fakeResponse{{408, "timeout"}}, true},
 		"a proxy's 425":               {[]*fakeResponse{{425, "too early"}}, true},
 		"a rejection with no history": {[]*fakeResponse{problem(403, "forbidden")}, false},
@@ -126,11 +139,16 @@ func TestFailedAcquireReleasesWhatItsKeyMayHave(t *testing.T) {
 					switch {
 					case isAboutSession(req):
 						return fault{response: sessionResponse(time.Hour)}
+					case req.URL.Path != lockPath("y") && req.Method != http.MethodDelete:
+						return fault{}
 					case req.Method == http.MethodDelete:
 						isReleased.Store(true)
 						return fault{response: &fakeResponse{200, map[string]any{"released": true}}}
 					}
 
+					if !hasSequenceNumber(req) {
+						t.Error("the acquire has no sequence number")
+					}
 					response := test.responses[min(int(acquires.Add(1)), len(test.responses))-1]
 					if response == queued {
 						response = queuePositionFor(t, req)
