@@ -5,6 +5,7 @@ import json
 import unittest
 from collections.abc import Callable
 from typing import Any
+from unittest import mock
 
 from doubledutch.call import protocol
 from doubledutch.call.flow import Send
@@ -98,6 +99,13 @@ class ScheduleTest(KeeperCase):
         first, second = self.times()
         self.assertTrue(9 <= first <= 10, first)
         self.assertGreater(second, 1000)
+
+    def test_maximum_holding_time_is_reported_on_time_even_before_the_first_step(self) -> None:
+        validity = Validity(self.world.clock, 0, expires_in=30, margin=0)
+        validity.limit(0.3)
+        self.keeper.add(Renewal("a", validity, {"lock": "a"}, on_lost=lambda: self.losses.setdefault("a", self.world.now)))
+        self.world.run(5)
+        self.assertEqual(self.losses, {"a": 0.3})
 
     def test_older_grant_is_due_sooner(self) -> None:
         self.without_jitter()
@@ -301,6 +309,13 @@ class ResultTest(KeeperCase):
         self.assertIn("not renewed in time", claim.validity.why_lost())
         self.assertTrue(all(9 <= gap <= 10 for gap in self.gaps()[-5:]), self.gaps())
         self.assertTrue(100 <= self.times()[-1] <= 110, self.times())
+
+    def test_keeper_that_survives_a_fork_does_not_renew_the_parents_claim(self) -> None:
+        """gevent's threads are greenlets, which continue in the child."""
+        self.hold(ttl=3, is_claim=True)
+        with mock.patch("os.getpid", return_value=-1):
+            self.world.run(100)
+        self.assertEqual(self.sent, [])
 
 
 class NodeTest(KeeperCase):

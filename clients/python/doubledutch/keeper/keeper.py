@@ -59,7 +59,7 @@ class Keeper:
     def add(self, renewal: Renewal) -> None:
         """Renews a lease until it is discarded or lost."""
         self._schedules[renewal] = Schedule(renewal)
-        self._step_by(renewal.renewed_at + self._pause_of(renewal))
+        self._step_by(min(renewal.renewed_at + self._pause_of(renewal), renewal.validity.end))  # max_hold may come first
 
     def discard(self, renewal: Renewal) -> None:
         """Leaves its open requests alone, because ending one would close a connection that other leases need."""

@@ -98,7 +98,7 @@ class Validity:
 
     def is_lost_only_by_expiry(self) -> bool:
         """Returns whether it is lost for want of a renewal, and the maximum holding time is still ahead."""
-        return self._problem is None and self._end <= self._clock() < self._hold_end
+        return self.in_owner_process and self._problem is None and self._end <= self._clock() < self._hold_end
 
     def extend(self, sent: float, expires_in: float) -> bool:
         """Records a renewal and returns whether the lease is still valid.
