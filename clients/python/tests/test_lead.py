@@ -3,11 +3,13 @@
 import asyncio
 import logging
 import logging.handlers
+import os
 import queue
 import signal
 import sys
 import textwrap
 import threading
+import unittest
 from collections.abc import Awaitable, Callable
 from typing import Any
 from unittest import mock
@@ -18,7 +20,7 @@ from doubledutch.locks.held import Loss
 from doubledutch.tasks import lifecycle
 
 from .cases import Background
-from .common import TIMEOUT, FakeCase, eventually, run_script
+from .common import TIMEOUT, FakeCase, eventually, has, run_script
 from .fake import Action, Received, lock_server, respond
 from .test_aio_keeper import until
 
@@ -287,8 +289,8 @@ class AsyncioTest(LeadCase):
 
 
 class ProcessTest(LeadCase):
-    def output_of(self, script: str, exit_code: int = 0) -> str:
-        imports = "import asyncio, doubledutch.aio, signal, threading, time\n"
+    def output_of(self, script: str, exit_code: int = 0, before: str = "") -> str:
+        imports = f"{before}import asyncio, doubledutch.aio, signal, threading, time\n"
         done = run_script(self.server.url, f"{imports}url = {self.server.url!r}\n{textwrap.dedent(script)}", exit_code)
         return done.stdout.decode()
 
@@ -306,6 +308,57 @@ class ProcessTest(LeadCase):
             print(signal.getsignal(signal.SIGTERM) == signal.SIG_DFL)
         """)
         self.assertEqual((output, self.server.paths()), ("True\nstopped\n", ["POST /v1/locks/leader", "DELETE /v1/locks/leader"]))
+
+    def check_exit_stops(self, body: str, before: str = "") -> None:
+        """Lets the main thread end while a function with this body is leading."""
+        script = f"""
+            import concurrent.futures
+            has_begun = threading.Event()
+
+            def consume(stop):
+                has_begun.set()
+                stop.wait()
+                print("stopped")
+
+            def work(lease, stop):
+                {body}
+
+            dd.lead("leader", work, ttl=600)
+            has_begun.wait()
+        """
+        self.assertEqual((self.output_of(script, before=before), len(self.releases())), ("stopped\n", 1))
+
+    def test_functions_own_thread_does_not_keep_the_term_going_at_the_exit(self) -> None:
+        self.check_exit_stops("thread = threading.Thread(target=consume, args=(stop,)); thread.start(); thread.join()")
+
+    def test_functions_own_thread_pool_does_not_keep_the_term_going_at_the_exit(self) -> None:
+        self.check_exit_stops("concurrent.futures.ThreadPoolExecutor().submit(consume, stop).result()")
+
+    @has("gevent")
+    def test_exit_gives_the_stop_signal_under_gevent(self) -> None:
+        patch = "import warnings\nwarnings.simplefilter('ignore')\nimport gevent.monkey\ngevent.monkey.patch_all()\n"
+        self.check_exit_stops("consume(stop)", before=patch)
+
+    @unittest.skipUnless(hasattr(os, "fork"), "no fork")
+    def test_job_leads_in_a_child_that_was_forked_after_the_main_thread_had_ended(self) -> None:
+        output = self.output_of("""
+            has_begun = threading.Event()
+
+            def work(lease, stop):
+                print(stop.wait(0.3), flush=True)
+                has_begun.set()
+
+            def serve():
+                threading.main_thread().join()
+                if os.fork() == 0:
+                    with dd.lead("leader", work, ttl=600):
+                        has_begun.wait()
+                    os._exit(0)
+                os.wait()
+
+            threading.Thread(target=serve).start()
+        """)
+        self.assertEqual(output.split()[:1], ["False"])
 
     def test_standby_does_not_delay_the_exit_and_leaves_the_queue(self) -> None:
         self.queue_until_released()

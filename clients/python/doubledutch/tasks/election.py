@@ -1,7 +1,11 @@
 """The job of the blocking client's `lead`. leading.py describes the loop.
 
 The job's own thread is a daemon, so a standby does not delay an exit. It campaigns, and during a term
-it watches for reasons to stop. The function runs in an attempt's thread, for which an exit waits.
+it watches for reasons to stop. An exit gives the stop signal, and waits for the resignation.
+
+The function's thread is a daemon too, because the threads that it starts inherit that. For example,
+it starts a consumer that runs until the stop signal. If that thread were no daemon, it would count as
+one of the application's, which keep the process and its jobs going, and the signal would never come.
 """
 
 import contextlib
@@ -18,7 +22,7 @@ from ..locks.options import LockOptions
 from ..values import tracing
 from ..values.interruptions import start_thread
 from . import job_checks
-from .job import Job
+from .job import Job, delaying_exit
 from .leading import Candidacy, Term
 from .lifecycle import STOP_POLL_INTERVAL, JobSet
 from .tasks import check_awaited
@@ -92,17 +96,19 @@ class ElectionJob(Candidacy, Job):
                 self._has_returned.get()
 
         self._on_response()
-        self._serve_term(lease)
+        with contextlib.ExitStack() as until_resigned:
+            self._serve_term(lease, until_resigned)
         return self._end_of_pause()
 
-    def _serve_term(self, lease: Lease) -> None:
+    def _serve_term(self, lease: Lease, until_resigned: contextlib.ExitStack) -> None:
         """Returns once the function has ended, and the job has resigned."""
         stop = threading.Event()
         term = Term(self._settings, lease, stop)
         attempt = None
         try:
+            until_resigned.enter_context(delaying_exit())
             with self._starting:  # `stop` finds either a campaign to abandon or an attempt to wait for
-                attempt = self._start_attempt(lambda: self._call(term, lease, stop))
+                attempt = self._start_attempt(lambda: self._call(term, lease, stop), is_daemon=True)
                 if attempt is not None:
                     self._campaign = None
         except RuntimeError as error:  # the system has run out of threads for now
