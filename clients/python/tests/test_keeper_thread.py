@@ -15,6 +15,7 @@ from .test_aio_keeper import BROKEN, TTL, block_until_renewed, grant
 PRELUDE = """
 import threading, time
 doubledutch.keeper.schedule.RENEW_AFTER = 0.1 / 600
+dd._settings.try_timeout = 600
 def await_renewal(*leases):
     ends = [lease._validity.end for lease in leases]
     while any(lease._validity.end == end for lease, end in zip(leases, ends)):
@@ -32,7 +33,7 @@ class ProcessTest(FakeCase):
 
     def test_60_clients_share_one_timer_thread_and_no_lease_has_its_own(self) -> None:
         text = """
-clients = [doubledutch.Client(url, ttl=600) for _ in range(60)]
+clients = [doubledutch.Client(url, ttl=600, try_timeout=600) for _ in range(60)]
 leases = [client.lock(f"{number}") for client in clients for number in range(3)]
 await_renewal(*leases)
 doubledutch.keeper.schedule.RENEW_AFTER = 1 / 3
@@ -68,6 +69,8 @@ import warnings
 warnings.simplefilter("ignore")  # gevent warns that ssl is already imported
 with dd.lock("before") as lease:
     await_renewal(lease)
+while threading.active_count() > 1:  # a thread that ends after the patch prints a KeyError
+    time.sleep(0.01)
 import gevent.monkey
 gevent.monkey.patch_all()
 with dd.lock("after") as lease:
@@ -137,4 +140,5 @@ class ThreadTest(FakeCase):
         server = self.serve(grant)
         with mock.patch.object(keeper_thread._Timer, "keep_running", side_effect=RuntimeError("can't start new thread")):
             self.assertRaisesRegex(RuntimeError, "can't start new thread", self.connect(server.url).lock, "a")
+        eventually("the release arrives", lambda: len(server.received) > 1)
         self.assertEqual(server.paths(), ["POST /v1/locks/a", "DELETE /v1/holds"])

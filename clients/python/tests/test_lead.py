@@ -37,6 +37,9 @@ class LeadCase(FakeCase):
         logging.getLogger("doubledutch").addHandler(self.log)
         self.addCleanup(logging.getLogger("doubledutch").removeHandler, self.log)
         self.enterContext(mock.patch.object(lifecycle, "MAX_PAUSE_AFTER_ERROR", 0.005))
+        # A slow machine must add neither a renewal nor a warning about an unconfirmed release.
+        self.enterContext(mock.patch("doubledutch.keeper.schedule.MAX_FIRST_DELAY", TTL))
+        self.enterContext(mock.patch("doubledutch.locks.releasing.CLEANUP_TIMEOUT", TIMEOUT))
 
     def logged(self) -> list[str]:
         return [record.getMessage() for record in self.log.buffer if "'leader'" in record.getMessage()]
@@ -91,7 +94,8 @@ class ThreadsTest(LeadCase):
         with self.dd.lead("leader", lambda lease, stop: None, ttl=TTL):
             eventually("it is queued", self.is_polling)
 
-        self.assertEqual(self.releases()[0].headers["lock-key"], self.server.received[1].body["key"])
+        release = eventually("it leaves the queue", self.releases)[0]
+        self.assertEqual(release.headers["lock-key"], self.server.received[1].body["key"])
         self.await_end_of_job()
         self.assertEqual((self.server.paths().count("POST /v1/locks/leader"), self.logged()), (2, []))
 
@@ -291,7 +295,8 @@ class AsyncioTest(LeadCase):
 class ProcessTest(LeadCase):
     def output_of(self, script: str, exit_code: int = 0, before: str = "") -> str:
         imports = f"{before}import asyncio, doubledutch.aio, signal, threading, time\n"
-        done = run_script(self.server.url, f"{imports}url = {self.server.url!r}\n{textwrap.dedent(script)}", exit_code)
+        patient = "doubledutch.keeper.schedule.MAX_FIRST_DELAY = dd._settings.try_timeout = 600\n"
+        done = run_script(self.server.url, f"{imports}{patient}url = {self.server.url!r}\n{textwrap.dedent(script)}", exit_code)
         return done.stdout.decode()
 
     def test_exit_gives_the_stop_signal_and_waits_for_the_resignation(self) -> None:
@@ -367,7 +372,7 @@ class ProcessTest(LeadCase):
             while not (job._campaign and job._campaign.wait is None and job._campaign.pending):
                 time.sleep(0.01)
         """)
-        self.assertEqual(self.releases()[0].path, "/v1/holds")
+        self.assertEqual(eventually("it leaves the queue", self.releases)[0].path, "/v1/holds")
 
     def test_run_forever_resigns_after_the_function_at_sigterm(self) -> None:
         scripts = {
@@ -392,7 +397,7 @@ class ProcessTest(LeadCase):
                     print("stopped")
 
                 async def main():
-                    dd = doubledutch.aio.Client(url)
+                    dd = doubledutch.aio.Client(url, try_timeout=600)
                     await dd.lead("leader", work, ttl=600)
                     await dd.run_forever()
 
@@ -414,7 +419,7 @@ class ProcessTest(LeadCase):
                     await helper
 
             async def main():
-                await doubledutch.aio.Client(url).lead("leader", work, ttl=600)
+                await doubledutch.aio.Client(url, try_timeout=600).lead("leader", work, ttl=600)
                 await asyncio.Event().wait()
 
             asyncio.run(main())
