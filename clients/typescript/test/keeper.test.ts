@@ -182,6 +182,16 @@ describe("when leases are sent", () => {
 	});
 });
 
+it("a lease's signal aborts at its deadline, although a system suspend has delayed the timers", async () => {
+	respond = silence;
+	const lease = await lock(newClient(), "x", 30);
+	world.suspend(28_100);
+
+	await world.run(lease.over());
+
+	assert.equal(world.now, 29_200);
+});
+
 describe("what a response does", () => {
 	it("renews a long lease, although it is too late for a short one", async () => {
 		const dd = newClient();

@@ -33,7 +33,7 @@ import { Schedule } from "./schedule.js";
  * The longest time between two steps. Timers are paused during a system suspend, so only a look at
  * the clock shows that leases have become due or have expired.
  */
-const CHECK_INTERVAL = 1_000;
+export const CHECK_INTERVAL = 1_000;
 
 /** The share by which a pause may be shortened, so that clients drift apart. */
 const MAX_JITTER = 0.1;

@@ -10,6 +10,7 @@ import { Fields } from "../values/fields.js";
 import { type Ask, askOf } from "../values/info.js";
 import type { Problem } from "../values/problem.js";
 import type { Assignment, DelegatedLease, Delegation } from "./delegation.js";
+import { CHECK_INTERVAL } from "./keeper.js";
 import type { News, Renewable } from "./renewable.js";
 import type { RenewingCore } from "./renewing-core.js";
 import { SessionCheck, type SessionLock } from "./session-check.js";
@@ -160,9 +161,9 @@ export class Renewal implements Renewable, SessionLock, DelegatedLease, Validity
 	timeLeft(now: number): number {
 		this.#takeNews();
 
-		// After a system suspend, the validity's own timer is late.
+		// After a system suspend, the validity's own timer is late, and the next step may be too.
 		const left = timeLeftOf(this.timing, now, false);
-		if (left === 0) this.#defer(() => void this.validity.endReason());
+		if (left <= CHECK_INTERVAL) this.#defer(() => this.validity.checkDeadline());
 
 		if (this.#verdict) return 0;
 		return left || timeLeftOf(this.timing, now, this.isWorking);

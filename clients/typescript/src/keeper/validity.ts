@@ -88,6 +88,12 @@ export class Validity {
 		return this.#endReason;
 	}
 
+	/** Ends the lease if its deadline has passed, and otherwise sets its timer again. */
+	checkDeadline(): void {
+		this.#expiryTimer?.cancel();
+		if (!this.endReason()) this.#watchDeadline();
+	}
+
 	/** Throws if the lease has ended. */
 	check(): void {
 		const endReason = this.endReason();
@@ -136,11 +142,8 @@ export class Validity {
 
 	/** A renewal leaves the timer alone. It is set again when it finds that the deadline has moved. */
 	#watchDeadline(): void {
-		const check = () => {
-			if (!this.endReason()) this.#watchDeadline();
-		};
 		const delay = Math.min(Math.max(this.#left(), 1), MAX_TIMER);
-		this.#expiryTimer = this.#core.platform.after(delay, check, true);
+		this.#expiryTimer = this.#core.platform.after(delay, () => this.checkDeadline(), true);
 	}
 
 	#expiryError(): LeaseLostError {
