@@ -237,6 +237,17 @@ describe("what a response does", () => {
 		});
 	}
 
+	it("does not withdraw a request to release that a newer response has shown", async () => {
+		const owners: string[] = [];
+		const lease = await world.run(newClient().lock("x", { onAsked: ({ owner }) => owners.push(owner) }));
+		respond = (request) => (sent.length === 1 ? renewAfter(4_000)(request) : results([{ ...success("x"), asked: { owner: "ann" } }]));
+
+		await until(15_000);
+		assert.equal(lease.asked?.owner, "ann");
+		await until(25_000);
+		assert.deepEqual(owners, ["ann"]);
+	});
+
 	it("explains an expiry better than later timeouts do", async () => {
 		respond = () => (sent.length === 1 ? problem(401, "unauthorized", { detail: "Wrong key." }) : undefined);
 		const lease = await lock(newClient(), "x", 30);

@@ -235,11 +235,12 @@ export class Renewal implements Renewable, SessionLock, DelegatedLease, Validity
 
 	#recordRenewal(sent: number, received: number, response: Fields): void {
 		const isInTime = received < this.timing.validUntil;
+		const isNewest = sent >= this.timing.renewedAt;
 		extend(this.timing, sent, received, response);
 		if (!isInTime) return;
 
 		this.#lastFailure = "";
-		this.#recordAsk(response.object("asked"));
+		if (isNewest) this.#recordAsk(response.object("asked"));
 		if (this.onRenewed) this.#defer(this.onRenewed);
 	}
 
