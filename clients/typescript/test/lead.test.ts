@@ -151,7 +151,7 @@ describe("a process that leads", needsServer, () => {
 	const PROGRAM = `
 		import { once } from "node:events";
 		import { Client } from "./build/src/node.js";
-		const job = await new Client(process.argv[1]).lead("db", async (lease, stop) => {
+		const job = await new Client(process.argv[1], { tryTimeout: "1h" }).lead("db", async (lease, stop) => {
 			console.log("leads");
 			await once(stop, "abort");
 		}, { ttl: "1h" });

@@ -170,7 +170,7 @@ describe("the renewal thread", { ...needsServer, concurrency: 4 }, () => {
 		});
 
 		const program = new Program(server, `
-			const dd = new Client();
+			const dd = new Client(undefined, { tryTimeout: "1h" }); // so that no request ends by itself
 			const [released, other] = [await dd.lock("released", { ttl }), await dd.lock("other", { ttl })];
 			block();
 			await released.release();
