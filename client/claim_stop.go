@@ -23,11 +23,50 @@ type workContext struct {
 
 // Done can tell the function to stop at any later time, directly or through a derived context.
 func (w workContext) Done() <-chan struct{} {
-	w.claim.watchesContext.Store(true)
+	w.claim.doneCalls.Add(1)
 	return w.Context.Done()
 }
 
 func (w workContext) Err() error { return w.claim.noteHeard(w.Context.Err()) }
+
+// workKey is the context key for what a claim's workContext wraps.
+type workKey struct{ claim *Claim }
+
+func (w workContext) Value(key any) any {
+	if key == (workKey{w.claim}) {
+		return w.Context
+	}
+	return w.Context.Value(key)
+}
+
+// unwatched returns a context like ctx, which the client can watch without that counting for the
+// function. ctx may be the workContext, or wrap it, as for a tracing span.
+//
+// Only a call of Done shows whether a wrapper passes the cancellation on, so unwatched makes one, and
+// takes it off the count. It does so only while the count is zero. A wrapper might otherwise return a
+// channel that it has got earlier, and a call of the function would be taken off instead.
+func (c *Claim) unwatched(ctx context.Context) context.Context {
+	work, ok := ctx.Value(workKey{c}).(context.Context)
+	if !ok {
+		return ctx
+	}
+
+	c.probing.Lock()
+	defer c.probing.Unlock()
+	if c.doneCalls.Load() > 0 || ctx.Done() != work.Done() {
+		return ctx
+	}
+	c.doneCalls.Add(-1)
+	return withValuesOf{Context: work, values: ctx}
+}
+
+// withValuesOf is a context whose values come from another.
+type withValuesOf struct {
+	context.Context
+	values context.Context
+}
+
+func (w withValuesOf) Value(key any) any { return w.values.Value(key) }
 
 // noteHeard returns its argument, which is a reason to stop or nil, and records that the function
 // learns of that reason.
@@ -43,7 +82,7 @@ func (c *Claim) noteHeard(reason error) error {
 func (c *Claim) rejectEarlyReturn(ctx context.Context) error {
 	heard := c.heardStop.Load()
 	switch {
-	case ctx.Err() != nil && (heard || c.watchesContext.Load()):
+	case ctx.Err() != nil && (heard || c.doneCalls.Load() > 0):
 		return both(errStoppedEarly, contextError(ctx))
 	case heard: // the end of the claim reaches ctx a moment later
 		return both(errStoppedEarly, c.validity.check())

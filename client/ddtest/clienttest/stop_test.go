@@ -19,6 +19,19 @@ import (
 // A glance is something that a function does with its context or its claim.
 type glance = func(context.Context, *client.Claim)
 
+type spanKey struct{}
+
+// withSpan wraps a context as a tracing library does.
+func withSpan(ctx context.Context) context.Context { return context.WithValue(ctx, spanKey{}, "span") }
+
+// cachedDone is a context that has asked its parent for the channel only once.
+type cachedDone struct {
+	context.Context
+	done <-chan struct{}
+}
+
+func (c cachedDone) Done() <-chan struct{} { return c.done }
+
 func TestReturnAfterALossFailsOnlyIfTheFunctionHasHeardOfIt(t *testing.T) {
 	var (
 		nothing    glance = func(context.Context, *client.Claim) {}
@@ -33,6 +46,8 @@ func TestReturnAfterALossFailsOnlyIfTheFunctionHasHeardOfIt(t *testing.T) {
 			cancel()
 		}
 		detach glance = func(ctx context.Context, claim *client.Claim) { derive(context.WithoutCancel(ctx), claim) }
+		traced glance = func(ctx context.Context, claim *client.Claim) { progress(withSpan(ctx), claim) }
+		cached glance = func(ctx context.Context, claim *client.Claim) { progress(cachedDone{ctx, ctx.Done()}, claim) }
 	)
 
 	for name, test := range map[string]struct {
@@ -45,6 +60,9 @@ func TestReturnAfterALossFailsOnlyIfTheFunctionHasHeardOfIt(t *testing.T) {
 		"earlier Remaining":       {remaining, nothing, false},
 		"earlier Progress":        {progress, nothing, false},
 		"WithoutCancel":           {detach, detach, false},
+		"earlier traced Progress": {traced, nothing, false},
+		"Done kept by a wrapper":  {cached, nothing, true},
+		"traced Progress":         {nothing, traced, true},
 		"earlier Done":            {done, nothing, true},
 		"earlier derived context": {derive, nothing, true},
 		"ctx.Err":                 {nothing, contextErr, true},
@@ -101,12 +119,27 @@ func TestReturnAtShutdownFailsIfProgressHasShownTheCancellation(t *testing.T) {
 
 		_, err := c.Once(ctx, "job", func(ctx context.Context, claim *client.Claim) (string, error) {
 			shutDown()
-			wantErr(t, claim.Progress(ctx, "half"), context.Canceled)
+			wantErr(t, claim.Progress(withSpan(ctx), "half"), context.Canceled)
 			return "", nil
 		})
 
 		wantErr(t, err, context.Canceled)
 		wantStatus(t, c, "job", client.TaskOpen)
+	})
+}
+
+func TestDetachedProgressIgnoresAShutdown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := open(t)
+		ctx, shutDown := context.WithCancel(t.Context())
+
+		_, err := c.Once(ctx, "job", func(ctx context.Context, claim *client.Claim) (string, error) {
+			shutDown()
+			return "", claim.Progress(context.WithoutCancel(ctx), "finishing")
+		})
+
+		wantErr(t, err, nil)
+		wantStatus(t, c, "job", client.TaskDone)
 	})
 }
 
