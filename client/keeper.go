@@ -94,6 +94,7 @@ func (k *keeper) step() {
 	k.mu.Lock()
 	now := k.client.clock.now()
 	silent := k.leaveSilentNodesLocked(now)
+	k.endOvertakenLocked(now)
 	requests := k.newRequestsLocked(k.dueLocked(now), now)
 	k.planNextStepLocked(now)
 	k.mu.Unlock()

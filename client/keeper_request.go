@@ -40,6 +40,8 @@ type renewRequest struct {
 	schedules []*schedule // in the order of the body
 	body      []byte
 	attempt   *attempt
+	ctx       context.Context // bounds the lifetime of this value
+	end       context.CancelCauseFunc
 	openFor   time.Duration
 	overdueAt instant // the end of its shortest patience
 	failures  int     // the keeper's, when it was sent
@@ -109,6 +111,7 @@ func (k *keeper) newRequestLocked(schedules []*schedule, body []byte, now instan
 		failures:       k.failures,
 		followsSilence: k.nodes.metSilence,
 	}
+	req.ctx, req.end = context.WithCancelCause(k.client.closing)
 	req.attempt.mayBeSent.Store(!k.client.hasOwnTransport) // as in call.launch
 	k.open[req] = struct{}{}
 	return req
@@ -122,17 +125,29 @@ func (k *keeper) isLong(openFor time.Duration) bool {
 // hasOlderLongRequestLocked reports whether a long request of an earlier step is still open.
 func (k *keeper) hasOlderLongRequestLocked(now instant) bool {
 	for req := range k.open {
-		if req.attempt.sent < now && k.isLong(req.openFor) {
+		if req.attempt.sent < now && k.isLong(req.openFor) && req.ctx.Err() == nil {
 			return true
 		}
 	}
 	return false
 }
 
+// endOvertakenLocked ends the long requests that have lasted for maxOpenTimeouts try timeouts, if a
+// newer one has renewed something. A request that the network has swallowed would otherwise keep all
+// others short for as long as its longest lease lasts.
+func (k *keeper) endOvertakenLocked(now instant) {
+	for req := range k.open {
+		if req.attempt.sent < k.nodes.newestRenewal && k.isLong(now.sub(req.attempt.sent)) {
+			req.end(errTimeout)
+		}
+	}
+}
+
 // send makes the request's only attempt, and handles its outcome.
 func (k *keeper) send(req *renewRequest) {
 	c := k.client
-	ctx, cancel := context.WithTimeoutCause(c.closing, req.openFor, errTimeout)
+	defer req.end(nil)
+	ctx, cancel := context.WithTimeoutCause(req.ctx, req.openFor, errTimeout)
 	defer cancel()
 
 	req.attempt.bearer = c.config.bearer()

@@ -363,6 +363,30 @@ func TestLongLeaseSurvivesResponsesThatTakeManyTryTimeouts(t *testing.T) {
 	})
 }
 
+func TestOneSwallowedRequestDoesNotCostALeaseAtASlowServerLater(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		c := b.client()
+		b.lock(c, "long", TTL(time.Hour))
+		var isSlow atomic.Bool
+		sent := b.recordRenewals(func(req sentRenewals) fault {
+			if isSlow.Load() {
+				return fault{responseLatency: (maxOpenTimeouts + 1) * DefaultTryTimeout}
+			}
+			return fault{blackHole: req.number == 0}
+		})
+		time.Sleep(time.Minute)
+		short := b.lock(c, "short", TTL(time.Minute))
+		isSlow.Store(true)
+
+		time.Sleep(10 * time.Minute)
+
+		wantValid(t, short)
+		if !isDone(sent()[0].ctx) {
+			t.Error("the swallowed request is still open")
+		}
+	})
+}
+
 func TestSilenceKeepsOnlyTheOldestRequestOpenForLong(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *fixture) {
 		b.lock(b.client(), "x", TTL(time.Hour))
