@@ -1,6 +1,8 @@
 # The rules of lead, from docs/clients/writing-a-client.md. A job pauses for up to five seconds after each term.
 
+# A stall of ten seconds would have the stop logged as slow.
 - name: stop resigns when the function has ended
+  timed: true
   client: {record_log: true}
   steps:
     - {op: work, hold: true}
@@ -64,7 +66,7 @@
     - {op: journal, lines: [a begin, a stop]}
     - {op: check, lease: a, want: lost}
     - {op: sent, method: DELETE, at_most: 0}
-    - {op: journal, finish: true, lines: [a begin, a stop, a end, a begin], lasts: 1}
+    - {op: journal, finish: true, lines: [a begin, a stop, a end, a begin], lasts: 0.5} # a stall can make that 2, the shortest pause
     - {op: responded, method: DELETE, status: 409}
 
 # The lock is free at once, so only the job keeps the calls apart.
