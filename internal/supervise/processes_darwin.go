@@ -20,7 +20,7 @@ func readProcess(pid int) (process, error) {
 
 // discards reports whether a signal is certain to have no effect on the process. That is never known
 // here: a program that takes a signal from a kqueue, as with libdispatch, ignores it first.
-func (*process) discards(unix.Signal) bool { return false }
+func (*process) discards(unix.Signal, bool) bool { return false }
 
 // processName returns the kernel's short name for a process, or "" if it is unknown.
 func processName(pid int) string {
