@@ -205,6 +205,19 @@ describe("what a response does", () => {
 		assert.deepEqual([sent[0]?.names, short.held, long.remainingMs], [["short", "long"], false, 9_000 + 29_200 - 20_000]);
 	});
 
+	it("renews a lease after six try timeouts, although an earlier request was swallowed", async () => {
+		respond = (request) => (sent.length === 1 ? undefined : renew(request));
+		const dd = newClient();
+		await lock(dd, "long", 3600);
+		await until(60_000);
+		const short = await lock(dd, "short", 60);
+		respond = renewAfter(18_000);
+
+		await until(600_000);
+
+		assert.deepEqual([short.held, sent[0]?.abortedAt], [true, 25_000]);
+	});
+
 	it("ends only the lease whose own result says so", async () => {
 		const dd = newClient();
 		const leases = [await lock(dd, "broken", 30), await lock(dd, "forbidden", 30), await lock(dd, "fine", 30)];

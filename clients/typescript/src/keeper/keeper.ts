@@ -244,7 +244,7 @@ export class Keeper {
 	/** Judges the requests that have become overdue, and ends those that can help no lease. */
 	#checkOpenRequests(now: number): void {
 		for (const [request, state] of this.#open) {
-			if (state.closesAt <= now) {
+			if (state.closesAt <= now || this.#isOvertaken(request, now)) {
 				this.#open.delete(request);
 				request.abort();
 				this.#fail(request, state, request.timeout());
@@ -254,6 +254,15 @@ export class Keeper {
 				this.#report(request, failure);
 			}
 		}
+	}
+
+	/**
+	 * Returns whether a long request has had the time of a short one, and a newer request has renewed
+	 * something. One that the network has swallowed would otherwise keep all others short.
+	 */
+	#isOvertaken({ sent }: RenewRequest, now: number): boolean {
+		const isOld = now - sent >= MAX_OPEN_TIMEOUTS * this.#caller.tryTimeout;
+		return isOld && this.#nodes.hasRenewalAfter(sent);
 	}
 
 	/** Passes each result to its lease. A result counts however late it is. */

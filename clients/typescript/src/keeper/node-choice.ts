@@ -47,6 +47,11 @@ export class NodeChoice {
 		this.#current = node;
 	}
 
+	/** Returns whether a request that was sent after this time has renewed something. */
+	hasRenewalAfter(sent: number): boolean {
+		return this.#newestRenewal > sent;
+	}
+
 	/**
 	 * Moves on from the node of a request that has failed or is overdue, and returns true, unless that
 	 * node has renewed something since the request was sent.
