@@ -41,7 +41,7 @@
     - {op: await_loss, lease: l}
     - {op: fault, kind: page_502, method: DELETE}
     - {op: release, lease: l, background: true}
-    - {op: pause, after: 2}
+    - {op: sent, method: DELETE, at_least: 4}
     - {op: fault}
     - {op: await, lease: l, want: lost}
     - {op: state, name: $a, want: {held: false}}
