@@ -1,5 +1,6 @@
 """Tests the keeper's rules in virtual time. Unless a test says otherwise, the TTL is 30 s and the try timeout 3 s."""
 
+import concurrent.futures
 import itertools
 import json
 import unittest
@@ -11,7 +12,8 @@ from doubledutch.call import protocol
 from doubledutch.call.flow import Send
 from doubledutch.errors import Problem
 from doubledutch.keeper.renewing import Renewal
-from doubledutch.keeper.sessions import SessionLock, SessionReview
+from doubledutch.keeper.schedule import Schedule
+from doubledutch.keeper.sessions import SessionLock, SessionReview, start_reviews
 from doubledutch.keeper.validity import Validity
 from doubledutch.locks.releasing import UnconfirmedReleases
 from doubledutch.transport.wire import Reply, Response, TransportFailure
@@ -430,6 +432,21 @@ class SessionTest(KeeperCase):
         for until, checks in ((10.5, 8), (11.5, 16), (15, 20)):
             self.world.run(until)
             self.assertEqual(len(self.others()), checks)
+
+    def test_check_that_never_starts_does_not_prevent_the_next(self) -> None:
+        schedule = Schedule(self.open_session([1]))
+        for case in ("the runner fails, as with a MemoryError", "its task is cancelled before its first step"):
+            with self.subTest(case):
+                schedule.is_in_review = False
+                flow = start_reviews(self.settings, [schedule], time_without_thread=0)
+                next(flow)
+                if "cancelled" in case:
+                    job: concurrent.futures.Future[None] = concurrent.futures.Future()
+                    self.assertRaises(StopIteration, flow.send, job)
+                    self.assertTrue(schedule.is_in_review)
+                    job.cancel()
+                flow.close()
+                self.assertFalse(schedule.is_in_review)
 
     def test_check_ends_with_the_session(self) -> None:
         self.serve(0, 1000)

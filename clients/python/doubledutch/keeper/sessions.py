@@ -87,28 +87,36 @@ def start_reviews(settings: Settings, renewed: list[Schedule], time_without_thre
     for schedule in waiting:
         schedule.is_in_review = True
 
-    for started in range(min(len(waiting), MAX_REVIEWS)):
-        job = yield Spawn(_review_each(settings, waiting, math.inf), is_detached=True)
-        if job is None and not started:
-            yield from _review_each(settings, waiting, settings.clock() + time_without_thread)
-        if job is None or not waiting:
-            return
+    # If a flow is cancelled or never starts, the next renewals must start new reviews.
+    try:
+        for started in range(min(len(waiting), MAX_REVIEWS)):
+            job = yield Spawn(_review_each(settings, waiting, math.inf), is_detached=True)
+            if job is not None:
+                job.add_done_callback(lambda _: _give_up(waiting))
+            elif not started:
+                yield from _review_each(settings, waiting, settings.clock() + time_without_thread)
+            if job is None or not waiting:
+                return
+    except BaseException:
+        _give_up(waiting)
+        raise
 
 
 def _review_each(settings: Settings, waiting: deque[Schedule], deadline: float) -> Flow[None]:
     """Reviews sessions until none is waiting. Several of these flows share the queue."""
-    try:
-        while (schedule := _take(waiting)) is not None:
-            try:
-                assert schedule.renewal.review is not None
-                yield from schedule.renewal.review(settings, deadline)
-            except Exception:  # the other sessions still need their review
-                log.exception("the review of a session failed with an unexpected error")
-            finally:
-                schedule.is_in_review = False
-    finally:  # if this flow is cancelled, the next renewals must start new reviews
-        while (schedule := _take(waiting)) is not None:
+    while (schedule := _take(waiting)) is not None:
+        try:
+            assert schedule.renewal.review is not None
+            yield from schedule.renewal.review(settings, deadline)
+        except Exception:  # the other sessions still need their review
+            log.exception("the review of a session failed with an unexpected error")
+        finally:
             schedule.is_in_review = False
+
+
+def _give_up(waiting: deque[Schedule]) -> None:
+    while (schedule := _take(waiting)) is not None:
+        schedule.is_in_review = False
 
 
 def _take(waiting: deque[Schedule]) -> Schedule | None:
