@@ -1,6 +1,7 @@
 package io.github.doubledutch;
 
 import io.github.doubledutch.transport.Clock;
+import io.github.doubledutch.transport.Scheduler;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.HashSet;
@@ -8,7 +9,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.atomic.AtomicReference;
 
 /**
  * Renews all leases, sessions and task claims of one client, by the rules in
@@ -52,9 +52,10 @@ final class Keeper {
 
 	private final ApiClient api;
 	private final Clock clock;
+	private final Scheduler timer;
 	private final Map<Renewer, KeeperSchedule> schedules = new ConcurrentHashMap<>();
-	/** The next step, or else the last one. It is null before the first lease. */
-	private final AtomicReference<Alarm> alarm = new AtomicReference<>();
+	/** The step that was scheduled last. It is null before the first lease. */
+	private volatile Alarm alarm;
 	/** The share of their pause after which the leases are due this time. */
 	private volatile double jitter = KeeperSchedule.drawJitter();
 
@@ -65,9 +66,10 @@ final class Keeper {
 	private int failures;
 	private boolean hasWarned;
 
-	Keeper(ApiClient api, Clock clock) {
+	Keeper(ApiClient api, Clock clock, Scheduler timer) {
 		this.api = api;
 		this.clock = clock;
+		this.timer = timer;
 		node = new KeeperNode(api.endpoints);
 	}
 
@@ -218,28 +220,27 @@ final class Keeper {
 		return isFirst;
 	}
 
-	/** Makes {@link #step} run no later than at the given time. It takes no lock. */
+	/**
+	 * Makes {@link #step} run no later than at the given time. It takes no lock.
+	 *
+	 * <p>An alarm is never cancelled, because a step may already have relied on it. For example, a thread
+	 * schedules an earlier alarm, which rings before that thread continues. Its step finds the later alarm,
+	 * and schedules none. Without the later one, no lease would ever be renewed again.
+	 */
 	private void wake(double latest, double now) {
-		double at = Math.min(latest, now + CHECK_INTERVAL);
-		for (;;) {
-			Alarm current = alarm.get();
-			if (current != null && !current.hasRung && current.at <= at) return;
+		double at = Math.clamp(latest, now, now + CHECK_INTERVAL);
+		Alarm current = alarm;
+		if (current != null && !current.hasRung && current.at <= at) return;
 
-			// It is scheduled before anybody can rely on it, because that can run out of memory.
-			Alarm next = new Alarm(at);
-			next.task = Background.after(Math.max(at - now, MIN_DELAY), next);
-			if (alarm.compareAndSet(current, next)) {
-				if (current != null && !current.hasRung) current.task.cancel();
-				return;
-			}
-			next.task.cancel();
-		}
+		// It is scheduled before anybody can rely on it, because that can run out of memory.
+		Alarm next = new Alarm(at);
+		timer.after(Math.max(at - now, MIN_DELAY), next);
+		alarm = next;
 	}
 
 	/** One step on the timer. */
 	private final class Alarm implements Runnable {
 		final double at;
-		Timer.Task task;
 		volatile boolean hasRung;
 
 		Alarm(double at) {

@@ -3,6 +3,7 @@ package io.github.doubledutch;
 import static io.github.doubledutch.KeeperNetwork.TICK;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertArrayEquals;
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -246,6 +247,31 @@ class KeeperTest {
 		assertEquals(0.475, second.at() - first.at(), 0.025 + TICK);
 		network.respond(second, second.renewed(30)); // it may have overtaken the change
 		assertTrue(lease.remaining().toMillis() < 1500);
+	}
+
+	/** The thread that has acquired the short lease is held up just after it has scheduled a step. */
+	@Test
+	void stepThatOvertakesItsSchedulingIsNotTheLast() {
+		network.onRenewal = sent -> sent.renewed(30);
+		List<Runnable> scheduled = new ArrayList<>();
+		AtomicInteger steps = new AtomicInteger();
+		Keeper keeper = new Keeper(network.context.api(), network, (_, step) -> {
+			if (steps.incrementAndGet() == 2) {
+				assertDoesNotThrow(() -> network.runUntilRequest(1));
+				step.run();
+			} else {
+				scheduled.add(step);
+			}
+			return () -> scheduled.remove(step);
+		});
+
+		keeper.update(lock("long", 30).renewer);
+		keeper.update(lock("short", 1).renewer);
+
+		for (int i = 0; i < 3; i++) {
+			assertEquals(1, scheduled.size());
+			scheduled.removeFirst().run();
+		}
 	}
 
 	@Test
