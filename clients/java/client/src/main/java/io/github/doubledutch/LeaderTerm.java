@@ -45,7 +45,7 @@ final class LeaderTerm {
 
 	/** Calls the work, logs how it has ended, and resigns. */
 	void serve(Work.AsLeader<?> work) {
-		boolean mayResign = true;
+		boolean mayResign = false; // if the heap is too full to find out
 		try {
 			Throwable error = call(work);
 			// An interrupt ends a wait such as Future.get, but not the work behind it. So the lease is left
@@ -104,13 +104,15 @@ final class LeaderTerm {
 
 	/** Releases the lease even if it is lost, which completes a force-release. A loss is logged once. */
 	void resign() {
-		LeaseLostException loss = lease.lossReason();
-		if (loss != null) lease.renewer.lose(loss); // the timer may not have got to it
-
+		LeaseLostException loss = null;
 		try {
+			loss = lease.lossReason();
+			if (loss != null) lease.renewer.lose(loss); // the timer may not have got to it
 			lease.close();
 		} catch (LeaseLostException e) {
 			if (loss == null) ApiClient.LOG.log(System.Logger.Level.WARNING, e.getMessage());
+		} finally {
+			lease.markReleased(); // after a full heap, the job would otherwise queue behind its own lease
 		}
 	}
 }

@@ -7,12 +7,13 @@ import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CountDownLatch;
 import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** After a full heap, a lease is either renewed or reported as lost. */
+/** After a full heap, a lease is either renewed or reported as lost, unless it has been closed. */
 class FullHeapTest extends SharedServer {
 	/** Lets a lease and a session expire while its heap is full, and waits for their listeners. */
 	static final class Application {
@@ -79,9 +80,37 @@ class FullHeapTest extends SharedServer {
 		}
 	}
 
+	/** Closes a lease and a session while its heap is full, as try-with-resources does after the error. */
+	static final class Closer {
+		private Closer() {}
+
+		public static void main(String[] arguments) {
+			DoubleDutch dd = DoubleDutch.builder(arguments[0]).ttl(LONG_TTL).build();
+			Duration delay = Duration.ofSeconds(1);
+
+			for (boolean fillsHeap : List.of(false, true)) { // the first call of a method can need memory
+				close(dd.lock("closed"), Lease::close, fillsHeap);
+				close(dd.lock("closed later " + fillsHeap), lease -> lease.closeLater(delay), fillsHeap);
+				close(dd.session(), Session::close, fillsHeap);
+			}
+		}
+
+		private static <T extends Kept> void close(T kept, Consumer<T> close, boolean fillsHeap) {
+			try {
+				if (fillsHeap) Application.fillHeap();
+				close.accept(kept);
+			} catch (VirtualMachineError | LinkageError e) {
+				// The release may not have been sent.
+			}
+
+			Application.rows = null;
+			if (kept.renewer.needsKeeper(kept.context.clock().now())) throw new AssertionError(kept + " is still renewed");
+		}
+	}
+
 	@ParameterizedTest
 	@Tag("slow")
-	@ValueSource(classes = {Application.class, Survivor.class})
+	@ValueSource(classes = {Application.class, Survivor.class, Closer.class})
 	void leaseIsRenewedOrReportedAfterAFullHeap(Class<?> application) throws Exception {
 		ProcessBuilder command = ChildJvm.command(List.of("-XX:+UseG1GC", "-Xmx16m"), application, server.url());
 		// The Makefile selects the serial collector, which leaves room for small objects.

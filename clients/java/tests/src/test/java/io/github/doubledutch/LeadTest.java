@@ -16,6 +16,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
@@ -138,6 +139,58 @@ class LeadTest {
 
 		assertTrue(resultOf(hadStopSignal));
 		assertLinesMatch(List.of(".* has failed: java.lang.StackOverflowError: boom.*"), log.containing("failed leader"));
+	}
+
+	/** Otherwise the job would queue for ever behind its own lease, under which no work runs. */
+	@ParameterizedTest
+	@ValueSource(booleans = {true, false})
+	void fullHeapAfterTheWorkEndsTheRenewals(boolean fillsDuringLog) throws Exception {
+		HookedClock hooked = new HookedClock(clock);
+		AtomicBoolean isHeapFull = new AtomicBoolean(true);
+		Runnable fillHeap = () -> hooked.hook.set(() -> {
+			if (isHeapFull.get()) throw new OutOfMemoryError("Java heap space");
+		});
+		CompletableFuture<CountDownLatch> signal = new CompletableFuture<>();
+
+		try (DoubleDutch client = network.client("a").clock(hooked).build()) {
+			client.lead("e", "", (lease, stop) -> {
+				leading.complete(lease);
+				signal.complete(stop);
+				if (!fillsDuringLog) fillHeap.run();
+				throw new IllegalStateException() {
+					@Override
+					public String getMessage() {
+						fillHeap.run();
+						return "boom";
+					}
+				};
+			});
+
+			await(resultOf(signal));
+			assertFalse(leading.join().renewer.needsKeeper(clock.now()));
+		} finally {
+			isHeapFull.set(false);
+		}
+	}
+
+	@Test
+	void fullHeapDoesNotMakeInterruptedWorkResign() throws Exception {
+		Job job = dd.lead("e", "", (lease, _) -> {
+			leading.complete(lease);
+			assertThrows(InterruptedException.class, new CountDownLatch(1)::await);
+			throw new IllegalStateException() {
+				@Override
+				public synchronized Throwable getCause() {
+					throw new OutOfMemoryError("Java heap space");
+				}
+			};
+		});
+		resultOf(leading);
+
+		dd.close();
+		job.close();
+
+		assertEquals(0, releases());
 	}
 
 	@Test
