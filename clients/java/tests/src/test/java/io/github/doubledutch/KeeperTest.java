@@ -187,6 +187,21 @@ class KeeperTest {
 	}
 
 	@Test
+	void lateResultKeepsANewerRequestToRelease() throws Exception {
+		Lease lease = lock("x", 30);
+		Sent slow = network.runUntilRequest(1);
+		Sent second = network.runUntilRequest(2);
+		Map<String, ?> ask = Map.of("since", "2027-01-01T00:00:00Z");
+		network.respond(second, second.results(_ -> Map.of("status", 200, "expires_in", 30, "asked", ask)));
+
+		network.respond(slow, slow.renewed(30));
+
+		CountDownLatch isAsked = new CountDownLatch(1);
+		lease.onAsked(_ -> isAsked.countDown());
+		SharedServer.await(isAsked);
+	}
+
+	@Test
 	void resultDuringAHandoverIsNoLoss() throws Exception {
 		Lease lease = lock("x", 30);
 		Sent renewal = network.runUntilRequest(1);
