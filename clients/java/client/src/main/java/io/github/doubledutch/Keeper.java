@@ -50,9 +50,9 @@ final class Keeper {
 	private static final double FIRST_RETRY_WAIT = 0.025;
 	private static final double NEVER = Double.POSITIVE_INFINITY;
 
+	final Scheduler timer;
 	private final ApiClient api;
 	private final Clock clock;
-	private final Scheduler timer;
 	private final Map<Renewer, KeeperSchedule> schedules = new ConcurrentHashMap<>();
 	/** The step that was scheduled last. It is null before the first lease. */
 	private volatile Alarm alarm;

@@ -289,6 +289,30 @@ class KeeperTest {
 		}
 	}
 
+	/** The clock jumps by 1.7 s, in which the timer stands still. The lease then has 0.2 s left. */
+	@Test
+	void suspendDoesNotDelayTheCheckOfADeadline() throws Exception {
+		List<Double> delays = new ArrayList<>();
+		ClientContext shared = network.context;
+		Keeper keeper = new Keeper(shared.api(), network, (delay, _) -> {
+			delays.add(delay);
+			return () -> {};
+		});
+		ClientContext context = new ClientContext(shared.settings(), shared.api(), shared.clusterIdCheck(), keeper,
+				shared.leases(), shared.jobs(), network);
+		new LockRequest(context, null, "x").ttl(Duration.ofSeconds(5)).withoutRenewal().lock();
+		network.runUntil(2.8);
+		long start = System.nanoTime();
+		keeper.step();
+
+		network.runUntil(4.5);
+		delays.clear();
+		keeper.step();
+
+		boolean hasTimerKeptUp = System.nanoTime() - start > 1.6e9; // on a very slow machine
+		assertTrue(hasTimerKeptUp || delays.stream().anyMatch(delay -> delay < 0.21), "delays: " + delays);
+	}
+
 	@Test
 	void leaseWithoutRenewalIsOnlyWatched() throws Exception {
 		Lease lease = new LockRequest(network.context, null, "x").ttl(Duration.ofSeconds(5)).withoutRenewal().lock();
