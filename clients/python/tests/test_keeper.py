@@ -190,6 +190,18 @@ class ScheduleTest(KeeperCase):
         self.assertEqual(self.losses, {})
         self.assertEqual([effect.timeout + effect.overtime > 15 for _, effect in self.sent[:4]], [True, False, False, False])
 
+    def test_one_swallowed_request_does_not_cost_a_lease_at_a_slow_server_later(self) -> None:
+        self.script(None, 0)
+        self.hold("long", ttl=3600)
+        self.world.run(60)
+        self.hold("short", ttl=60)
+        self.network(self.reply_after(18))
+        self.world.run(660)
+        self.assertEqual(self.losses, {})
+
+        must_end = self.sent[0][1].request.must_end
+        self.assertTrue(must_end and must_end(), "the swallowed request is still open")
+
     def test_requests_beyond_32_end_when_they_are_overdue(self) -> None:
         self.script()
         for number in range(3000):

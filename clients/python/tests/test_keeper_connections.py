@@ -1,13 +1,15 @@
 """Tests the keeper's own pool of connections. The conformance suite has the rest of the rule."""
 
+from dataclasses import replace
 from unittest import mock
 
 from doubledutch.call import protocol
 from doubledutch.transport import transport
-from doubledutch.transport.wire import Endpoint, Request
+from doubledutch.transport.wire import Endpoint, Request, TransportFailure
 
+from .cases import Background
 from .common import TIMEOUT, FakeCase
-from .fake import DROP, respond
+from .fake import DROP, HANG, respond
 
 RENEW = protocol.renew_many([protocol.encode_subject({"session": "id"})])
 OTHER = Request("GET", "/other")
@@ -39,6 +41,15 @@ class PoolTest(FakeCase):
         for seconds, connection in ((21, 1), (21, 1), (45, 2)):
             self.idle_for(seconds)
             self.assertEqual(self.send(RENEW), connection)
+
+    def test_request_that_the_keeper_has_ended_stops_waiting_and_is_not_sent_again(self) -> None:
+        self.send(RENEW)
+        self.server.act = lambda _: HANG
+        request = replace(RENEW, must_end=lambda: len(self.server.received) > 1)
+        with mock.patch.object(transport, "END_POLL_INTERVAL", 0.01):
+            reply = Background(lambda: self.transport.send(self.endpoint, request, 10 * TIMEOUT)).result()
+        self.assertIsInstance(reply, TransportFailure)
+        self.assertEqual((len(self.server.received), any(self.transport._idle.values())), (2, False))
 
     def test_failure_of_another_request_spares_it(self) -> None:
         first = self.send(RENEW)

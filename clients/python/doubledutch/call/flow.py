@@ -579,8 +579,9 @@ def _with_headers(request: Request, key: str | None) -> Request:
         return request
     headers = (*request.headers, *more)
     return Request(
-        request.method, request.path, request.body, headers, request.expects, request.key, request.lane, request.for_keeper
-    )
+        request.method, request.path, request.body, headers, request.expects, request.key, request.lane, request.for_keeper,
+        request.must_end,
+    )  # fmt: skip
 
 
 def sleep_until(settings: Settings, moment: float) -> Flow[None]:

@@ -76,6 +76,7 @@ class Keeper:
         for request in self._open:  # first, so that no new request takes a dead connection
             if not request.is_judged and request.sent + request.patience <= now:
                 yield from self._give_up_waiting(request)
+        self._abandon_overtaken(now)
 
         active, lost, next_look = self._sort_leases(now)
         next_due = self._next_due(active)
@@ -151,9 +152,9 @@ class Keeper:
         request = RenewRequest(schedules, self._nodes.choose(now), now, patience, open_for, self._failures)
         overtime = open_for - patience if len(self._open) < MAX_OPEN_REQUESTS else 0.0
 
-        job = yield Spawn(self._run_request(request, overtime), is_detached=True)
+        request.job = yield Spawn(self._run_request(request, overtime), is_detached=True)
         self._open.add(request)
-        if job is None:  # with no thread available, a short wait is the only way to renew anything
+        if request.job is None:  # with no thread available, a short wait is the only way to renew anything
             yield from self._run_request(request, overtime=0.0)
 
     def _open_for(self, longest_time_left: float, now: float) -> float:
@@ -165,13 +166,25 @@ class Keeper:
         has_older_long_request = any(request.sent < now and request.open_for > limit for request in self._open)
         return min(open_for, limit) if has_older_long_request else open_for
 
+    def _abandon_overtaken(self, now: float) -> None:
+        """Ends the requests that have outlasted the usual limit, if a newer one has renewed something.
+
+        A request that the network has swallowed would otherwise keep all others short for as long as
+        its longest lease lasts.
+        """
+        sent_before = min(self._nodes.newest_renewal, now - OPEN_FOR_TIMEOUTS * self._settings.try_timeout)
+        for request in [request for request in self._open if request.sent < sent_before]:
+            self._open.discard(request)
+            request.abandon()
+
     def _run_request(self, request: RenewRequest, overtime: float) -> Flow[None]:
         """Runs beside the steps. After an unexpected error, its leases are due again as after a timeout."""
         try:
             try:
                 yield from request.send(self._settings, overtime)
             finally:
-                self._ended.append(request)
+                if not request.is_abandoned:  # no step may follow, and the queue would keep its leases alive
+                    self._ended.append(request)
             self._step_by(request.ended_at if request.not_renewed else self._next_due(request.renewed))
 
             for schedule in request.not_renewed:

@@ -24,7 +24,7 @@ class NodeChoice:
         self._current = 0
         self._idle_at = -math.inf  # from then on, the keeper has no connection to the current node
         self._renewed_at: dict[int, float] = {}  # when each node's last renewal arrived
-        self._newest_renewal = -math.inf  # when the newest request that has renewed something was sent
+        self.newest_renewal = -math.inf  # when the newest request that has renewed something was sent
 
     def choose(self, now: float) -> int:
         """Returns the node for a request that is sent now."""
@@ -36,8 +36,8 @@ class NodeChoice:
     def note_renewal(self, node: int, sent: float, arrived: float) -> None:
         """Records a success. A late one does not bring the keeper back from a node that has served a newer request."""
         self._renewed_at[node] = arrived
-        if sent >= self._newest_renewal:
-            self._newest_renewal = sent
+        if sent >= self.newest_renewal:
+            self.newest_renewal = sent
             self._current = node
 
     def leave(self, node: int, sent: float) -> bool:

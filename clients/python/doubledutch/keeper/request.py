@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from ..call import protocol
-from ..call.flow import Flow, Settings, describe_attempt, leave_unready_node, send
+from ..call.flow import Flow, Job, Settings, describe_attempt, leave_unready_node, send
 from ..call.outcomes import Outcome, classify
 from ..transport.wire import Endpoint, Response
 from ..values.safe_log import log
@@ -50,6 +50,8 @@ class RenewRequest:
     open_for: float
     earlier_failures: int  # how often the keeper's requests had failed in a row
     is_judged: bool = False  # the keeper has decided whether to leave its node
+    job: Job | None = field(default=None, repr=False)  # which runs `send`
+    is_abandoned: bool = False
 
     # The outcome.
     ended_at: float = math.inf
@@ -63,6 +65,7 @@ class RenewRequest:
         """Sends the request, and applies its results. It stays open for `overtime` after it is overdue."""
         endpoint = settings.endpoints[self.node]
         request = protocol.renew_many([schedule.element for schedule in self.schedules])
+        request.must_end = lambda: self.is_abandoned
         reply = yield from send(settings, endpoint, request, self.patience, overtime=overtime)
         self.ended_at = settings.clock()
 
@@ -81,6 +84,12 @@ class RenewRequest:
 
         is_timeout = self.outcome is None and self.ended_at >= self.sent + self.patience
         self.record_error(self.failure, is_timeout)
+
+    def abandon(self) -> None:
+        """Stops waiting for the response, which closes the connection. The request then has no outcome."""
+        self.is_abandoned = True
+        if self.job is not None:
+            self.job.cancel()
 
     def record_error(self, why: str, is_timeout: bool) -> None:
         """Gives its leases a cause for the error of their expiry."""

@@ -35,6 +35,8 @@ Responses arrive in batches, so the connections of all busy callers can be idle 
 With a lower limit, most requests would need a new connection.
 """
 READ_SIZE = 64 << 10
+END_POLL_INTERVAL = 2.0
+"""How soon a request notices its `must_end`, in seconds."""
 
 TLSSource = Callable[[], ssl.SSLContext]
 """Returns the context for a new connection."""
@@ -108,6 +110,17 @@ def _open_tunnel(connection: Connection, endpoint: Endpoint, deadline: float) ->
         reader.check_tunnel()
     except WireError as error:
         raise ConnectionError(str(error)) from None
+
+
+def _receive(connection: Connection, request: Request, deadline: float) -> bytes:
+    """Like `Connection.receive`, but it also times out once the request must end."""
+    while request.must_end is not None and (next_look := monotonic() + END_POLL_INTERVAL) < deadline:
+        try:
+            return connection.receive(next_look)
+        except TimeoutError as error:
+            if is_interruption(error) or request.must_end():
+                raise
+    return connection.receive(deadline)
 
 
 def _left(deadline: float) -> float:
@@ -222,7 +235,7 @@ class Transport:
         is_retry = pooled is not None or begun is not None
         if pooled is not None:
             reply = self._exchange(pooled, endpoint, request, deadline, begun=begun)
-            if isinstance(reply, Response) or monotonic() >= deadline:
+            if isinstance(reply, Response) or monotonic() >= deadline or (request.must_end and request.must_end()):
                 return reply
             # The server may have just closed the idle connection. Requests are idempotent, so retry
             # on a new one, but the first attempt may have taken effect.
@@ -280,7 +293,7 @@ class Transport:
             if begun is None:
                 connection.send(request.encode(endpoint), deadline)
             while not reader.complete:
-                reader.feed(connection.receive(deadline))
+                reader.feed(_receive(connection, request, deadline))
                 if stream and reader.is_event_stream:
                     streaming = True
                     return StreamResponse(reader.status, reader.headers, b"", stream=Stream(connection, reader))

@@ -3,6 +3,7 @@
 import enum
 import re
 from base64 import b64encode
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import unquote_to_bytes
@@ -112,6 +113,7 @@ class Request:
     lane: Lane = Lane.OTHER
     for_keeper: bool = False
     """It is a request of the keeper, which has connections of its own."""
+    must_end: Callable[[], bool] | None = field(default=None, repr=False)  # once true, a blocking wait for its response ends
 
     def __post_init__(self) -> None:
         if not _PATH.fullmatch(self.path) or (self.headers and not _HEADER.fullmatch("".join([v for _, v in self.headers]))):
