@@ -68,6 +68,7 @@ class ThreadsTest(LeadCase):
     def setUp(self) -> None:
         super().setUp()
         self.dd = self.enterContext(Client(self.server.url, try_timeout=TIMEOUT))
+        self.addCleanup(self.await_end_of_job)  # it may still be releasing a grant, and would warn in a later test
 
     def await_end_of_job(self) -> None:
         eventually(
