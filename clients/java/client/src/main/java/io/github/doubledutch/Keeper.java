@@ -101,6 +101,7 @@ final class Keeper {
 
 		// First, so that no new request takes a dead connection.
 		leaveSilentNodes(now).forEach(KeeperRequest::distrustAfterSilence);
+		overtaken(now).forEach(KeeperRequest::end);
 		newRequests(now).forEach(KeeperRequest::start);
 		if (!schedules.isEmpty()) wake(nextStep(now), now);
 	}
@@ -120,6 +121,18 @@ final class Keeper {
 
 		open.removeIf(request -> request.endsAt < now); // its thread may have run out of memory
 		return silent;
+	}
+
+	/**
+	 * Returns the requests that have been open for long, although a newer one has renewed something. One
+	 * that the network has swallowed would keep all others short for as long as its longest lease lasts.
+	 */
+	private synchronized List<KeeperRequest> overtaken(double now) {
+		List<KeeperRequest> overtaken = new ArrayList<>();
+		for (KeeperRequest request : open) {
+			if (request.hasLastedLong(now) && node.hasOvertaken(request)) overtaken.add(request);
+		}
+		return overtaken;
 	}
 
 	/** Divides the leases that are due among requests, the most urgent ones first. */

@@ -46,10 +46,15 @@ final class KeeperNode {
 	 */
 	void recordRenewal(KeeperRequest request, double now) {
 		renewedAt.put(request.server, now);
-		if (request.sent < newestRenewal) return;
+		if (hasOvertaken(request)) return;
 
 		newestRenewal = request.sent;
 		current = request.server;
+	}
+
+	/** Returns whether a newer request has renewed something. */
+	boolean hasOvertaken(KeeperRequest request) {
+		return request.sent < newestRenewal;
 	}
 
 	/**

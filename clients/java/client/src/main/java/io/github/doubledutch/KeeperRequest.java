@@ -15,6 +15,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Queue;
 import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.FutureTask;
 
 /**
  * One {@code POST /v1/renew} of the {@link Keeper}, which a thread of its own sends. It is no call: a
@@ -55,6 +56,7 @@ final class KeeperRequest {
 	private final ApiClient api;
 	private final double timeout;
 	private final QueueWait queueWait;
+	private final FutureTask<Void> sending = new FutureTask<>(this::run, null);
 
 	/**
 	 * Records the leases as sent. The caller holds the keeper's monitor.
@@ -89,7 +91,16 @@ final class KeeperRequest {
 
 	/** Returns whether it stays open for longer than {@link Limit#TRY_TIMEOUTS} would allow. */
 	boolean isLong() {
-		return timeout > MAX_TRY_TIMEOUTS * api.settings.tryTimeout();
+		return exceedsTryTimeouts(timeout) && !sending.isCancelled();
+	}
+
+	/** Returns whether it has already been open for longer than that. */
+	boolean hasLastedLong(double now) {
+		return exceedsTryTimeouts(now - sent);
+	}
+
+	private boolean exceedsTryTimeouts(double time) {
+		return time > MAX_TRY_TIMEOUTS * api.settings.tryTimeout();
 	}
 
 	/** Divides leases into parts that each fit into one request, and keeps their order. */
@@ -112,7 +123,12 @@ final class KeeperRequest {
 
 	/** Sends the request in the background. */
 	void start() {
-		if (!Background.tryRun(this::run)) keeper.fail(this);
+		if (!Background.tryRun(sending)) keeper.fail(this);
+	}
+
+	/** Interrupts the request, which closes its connection. It does not block. */
+	void end() {
+		sending.cancel(true);
 	}
 
 	private void run() {

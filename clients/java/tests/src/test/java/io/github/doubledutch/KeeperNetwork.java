@@ -11,6 +11,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.ExecutionException;
 import java.util.function.Function;
 
 /**
@@ -125,7 +126,13 @@ final class KeeperNetwork implements Clock, Transport {
 		Reply reply = onRenewal.apply(each);
 		if (reply != null) each.reply.complete(reply);
 		sent.add(each);
-		return each.reply.join();
+		try {
+			return each.reply.get();
+		} catch (ExecutionException e) {
+			throw new AssertionError(e);
+		} finally {
+			each.reply.cancel(false); // if the keeper has ended the request
+		}
 	}
 
 	@Override

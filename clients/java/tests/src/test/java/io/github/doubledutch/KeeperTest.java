@@ -98,6 +98,23 @@ class KeeperTest {
 		assertEquals(first.at() + 29.2 - network.now(), lease.remaining().toMillis() / 1000d, 0.01);
 	}
 
+	@Test
+	void swallowedRequestDoesNotCostALeaseAtASlowServerLater() throws Exception {
+		lock("long", 3600);
+		Sent swallowed = network.runUntilRequest(1);
+		network.onRenewal = sent -> sent.renewed(3600);
+		network.runUntil(30);
+		Lease lease = lock("short", 60);
+		network.onRenewal = _ -> null;
+
+		Sent slow = network.runUntilRequest(3);
+		network.runUntil(slow.at() + 18);
+		network.respond(slow, slow.renewed(60));
+
+		assertEquals(slow.at() + 58.9 - network.now(), lease.remaining().toMillis() / 1000d, 0.01);
+		SharedServer.await("the swallowed request has ended", swallowed.reply()::isCancelled);
+	}
+
 	/** The long lease is sent before the end of its pause, and must not wait for that end again. */
 	@Test
 	void leaseThatHasJoinedAFailedRequestIsRetriedAtOnce() throws Exception {
