@@ -8,7 +8,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
+from queue import Queue
 from typing import Any
 from unittest import TestCase
 from unittest.mock import Mock
@@ -27,8 +27,8 @@ expect = TestCase()
 dd = Client("http://127.0.0.1:7333")
 
 
-def evaluate(call: str, client: Client = dd, work: Callable[[], None] = lambda: None) -> Any:
-    return eval(call, {"dd": client, "work": work})
+def evaluate(call: str, client: Client = dd, work: Callable[..., object] = lambda: None) -> Any:
+    return eval(call, {"dd": client, "work": work, "function": work})
 
 
 def wait_until(description: str, condition: Callable[[], object]) -> None:
@@ -105,15 +105,22 @@ def starts_once_per_period() -> None:
 
 
 def leads_until_it_resigns() -> None:
-    with ThreadPoolExecutor() as pool:
-        with evaluate(page_call) as leader:
-            standby = pool.submit(evaluate, page_call)
+    terms: Queue[Lease] = Queue()
+
+    def function(lease: Lease, stop: threading.Event) -> None:
+        terms.put(lease)
+        stop.wait()
+
+    with evaluate(page_call, work=function) as job:
+        leader = terms.get(timeout=TIMEOUT)
+        with evaluate(page_call, client=Client("http://127.0.0.1:7333"), work=function):
             wait_until("the standby is queued", lambda: dd.show(leader.name).queue)
 
             wait_for_renewal(leader)
-            expect.assertFalse(standby.done(), "the standby stopped waiting")
+            expect.assertTrue(terms.empty(), "the standby stopped waiting")
 
-        expect.assertGreater(standby.result(TIMEOUT).token, leader.token)
+            job.stop()
+            expect.assertGreater(terms.get(timeout=TIMEOUT).token, leader.token)
 
 
 def holds_until_it_releases() -> None:
