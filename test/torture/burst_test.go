@@ -84,7 +84,8 @@ type burst struct {
 	killsLeader bool
 
 	holders [burstNames]atomic.Int32 // of each lock, between its grant and the start of its release
-	runs    [burstNames]atomic.Int32 // of each task
+	runs    [burstNames]atomic.Int32 // of each task, by callers that were not cancelled
+	hasRun  [burstNames]atomic.Bool  // whether any caller has run the task
 	isDone  [burstNames]atomic.Bool  // whether a caller has been told that the task is done
 
 	mu       sync.Mutex     // guards outcomes
@@ -179,7 +180,11 @@ func (b *burst) once(task int, request drivers.Message) {
 
 	reply := b.call("once", request)
 	if reply["ran"] == true {
-		b.runs[task].Add(1)
+		b.hasRun[task].Store(true)
+		// A cancellation during the function fails the attempt, so another caller may run the task again.
+		if reply["error"] != "cancelled" {
+			b.runs[task].Add(1)
+		}
 	}
 	if reply["error"] == nil {
 		b.isDone[task].Store(true)
@@ -188,11 +193,10 @@ func (b *burst) once(task int, request drivers.Message) {
 
 func (b *burst) checkTasks() {
 	for task := range burstNames {
-		runs := b.runs[task].Load()
-		if runs > 1 {
+		if runs := b.runs[task].Load(); runs > 1 {
 			b.t.Errorf("%s: task %d has run %d times", b.client, task, runs)
 		}
-		if runs == 0 && b.isDone[task].Load() {
+		if !b.hasRun[task].Load() && b.isDone[task].Load() {
 			b.t.Errorf("%s: task %d is done, but has not run", b.client, task)
 		}
 	}
