@@ -27,7 +27,7 @@ import (
 type keeper struct {
 	client *Client
 
-	mu        sync.Mutex // guards the fields below, and those of the schedules and the requests
+	mu        sync.Mutex // guards the fields below, the schedules and the requests
 	closed    bool
 	schedules map[*renewal]*schedule
 	open      map[*renewRequest]struct{}

@@ -31,7 +31,7 @@ func TestExpiredLeaseIsRenewedOnlyWhileItIsKept(t *testing.T) {
 		b.mayExpire = true
 		c, suspend := b.suspendableClient()
 		lease := b.lock(c, "x", TTL(30*time.Second))
-		suspend(time.Minute) // the server's clock stands still, as in its outage
+		suspend(time.Minute) // the server's clock is paused, as in its outage
 		wantErr(t, lease.Err(), ErrLost)
 
 		stop := lease.renewal.keepAfterExpiry()

@@ -15,7 +15,7 @@ from service import app
 
 @pytest.fixture
 def db(monkeypatch: pytest.MonkeyPatch) -> Iterator[psycopg.Connection]:
-    """A new database. The test server's fencing tokens would make those of a running shop stale."""
+    """A new database. The test server's fencing tokens would make a running shop's tokens stale."""
     with psycopg.connect(dbname="postgres", autocommit=True) as admin:
         admin.execute("DROP DATABASE IF EXISTS shop_test")
         admin.execute("CREATE DATABASE shop_test")

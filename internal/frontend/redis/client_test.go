@@ -38,7 +38,7 @@ func TestCommandThatIsTooLongAbortsItsMulti(t *testing.T) {
 	c.expect(":0", "DBSIZE")
 }
 
-// A client would take an unexpected reply for that of its next command.
+// A client would mistake an unexpected reply for the reply to its next command.
 func TestSuppressedRepliesAreNotSent(t *testing.T) {
 	withServer(t, func(_ *testing.T, s *testServer) {
 		c := s.connect()
@@ -81,7 +81,7 @@ func TestCertificateDoesNotReplaceALaterLogin(t *testing.T) {
 	})
 }
 
-// Such a client has never sent AUTH, and is identified anew only when it connects again.
+// Such a client has never sent AUTH, and is identified again only when it reconnects.
 func TestEndedCertificateClosesTheConnection(t *testing.T) {
 	withServer(t, func(t *testing.T, s *testServer) {
 		s.connectBriefly(time.Minute)

@@ -59,7 +59,7 @@ func installShop(t *testing.T) (dir string) {
 	return dir
 }
 
-// testShopReadme runs the README's blocks on free ports. All but that of the test share one shell.
+// testShopReadme runs the README's blocks on free ports. All but the test's block share one shell.
 func testShopReadme(t *testing.T, dir string, env []string) {
 	runner := document.Start(t, program)
 	runner.Env = env
@@ -160,7 +160,7 @@ func (s *shop) stop(t *testing.T, replica shopReplica) {
 	}
 }
 
-// orderAmount is that of every order.
+// orderAmount is the amount of every order.
 const orderAmount = 3
 
 // placeOrders has several callers place orders for two customers until stop is called.
@@ -226,7 +226,7 @@ const recordBatches = `
 	CREATE TRIGGER record_batch AFTER INSERT OR UPDATE ON doubledutch_fence FOR EACH ROW
 		WHEN (NEW.resource NOT LIKE 'shop/customers/%') EXECUTE FUNCTION record_batch()`
 
-// takeovers lists the times from the start of a leader's last batch to that of its successor's first.
+// takeovers lists the times between the starts of a leader's last batch and its successor's first.
 const takeovers = `
 	SELECT election, round(extract(epoch FROM gap), 3) FROM (
 		SELECT election, at, at - lag(at) OVER term AS gap, token - lag(token) OVER term AS change

@@ -223,7 +223,7 @@ class Keeper:
     def _judge(self, request: RenewRequest, outcome: Outcome | None) -> Flow[None]:
         """Decides whether to leave the node of a request that has failed or is overdue. Each request has one say.
 
-        `outcome` is that of its response, if it has had one.
+        `outcome` comes from its response, if it has had one.
         """
         if request.is_judged:
             return

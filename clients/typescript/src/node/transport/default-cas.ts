@@ -16,7 +16,7 @@ export function defaultCAsFor(
 	return usesThem ? tls.getCACertificates() : undefined;
 }
 
-/** Makes another thread's default CAs those of this one. */
+/** Adopts another thread's default CAs in this one. */
 export function adoptDefaultCAs(certificates: readonly string[]): void {
 	// An equal list is left alone, because it omits the store of --use-openssl-ca.
 	if (certificates.join() !== tls.getCACertificates().join()) {

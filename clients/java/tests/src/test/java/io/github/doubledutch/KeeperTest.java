@@ -306,7 +306,7 @@ class KeeperTest {
 		}
 	}
 
-	/** The clock jumps by 1.7 s, in which the timer stands still. The lease then has 0.2 s left. */
+	/** The clock jumps by 1.7 s, in which the timer is paused. The lease then has 0.2 s left. */
 	@Test
 	void suspendDoesNotDelayTheCheckOfADeadline() throws Exception {
 		List<Double> delays = new ArrayList<>();

@@ -36,7 +36,7 @@ class NetworkWaitTest {
 		assertEquals(0, busy.count());
 	}
 
-	/** The sleep stands for a wait for a carrier. The attempt's own clock stands still. */
+	/** The sleep stands for a wait for a carrier. The attempt's own clock is paused. */
 	@ParameterizedTest
 	@ValueSource(booleans = {false, true})
 	void lateWakeUpPostponesTheTimeoutOnlyInAVirtualThread(boolean isVirtual) throws Exception {
