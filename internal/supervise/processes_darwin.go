@@ -18,9 +18,9 @@ func readProcess(pid int) (process, error) {
 	return fromKernel(info), nil
 }
 
-// discards reports whether a signal is certain to have no effect on the process. That is never known
+// discards reports whether a signal is certain to have no effect on the process. That never shows
 // here: a program that takes a signal from a kqueue, as with libdispatch, ignores it first.
-func (*process) discards(unix.Signal, bool) bool { return false }
+func (*process) discards(unix.Signal, bool) (discards, isKnown bool) { return false, true }
 
 // processName returns the kernel's short name for a process, or "" if it is unknown.
 func processName(pid int) string {
