@@ -51,3 +51,16 @@ func TestMemoryLimitFollowsTheCgroup(t *testing.T) {
 		}
 	})
 }
+
+func TestAUTOMEMLIMITReplacesTheDefaultShare(t *testing.T) {
+	t.Setenv("GOMEMLIMIT", "")
+	t.Setenv("AUTOMEMLIMIT", "0.5")
+	previous := debug.SetMemoryLimit(-1)
+	defer debug.SetMemoryLimit(previous)
+
+	followMemoryLimit(t.Context(), slog.New(slog.DiscardHandler), func() (uint64, error) { return 1_000_000_000, nil })
+
+	if got := debug.SetMemoryLimit(-1); got != 500_000_000 {
+		t.Errorf("the limit is %d, want half of the cgroup's", got)
+	}
+}
