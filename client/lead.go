@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"reflect"
 	"slices"
 	"time"
 )
@@ -112,8 +113,9 @@ func (j *electionJob) campaign(ctx context.Context) (*Lease, error) {
 			report(place)
 		}
 	})
+	asJob := lockOption(func(o *lockOptions) { o.isJob = true })
 
-	leadership, err := j.client.Campaign(ctx, j.name, j.value, append(slices.Clip(j.options), onPlace)...)
+	leadership, err := j.client.Campaign(ctx, j.name, j.value, append(slices.Clip(j.options), onPlace, asJob)...)
 	if err != nil {
 		return nil, err
 	}
@@ -151,8 +153,18 @@ func (j *electionJob) serveTerm(ctx context.Context, lease *Lease) {
 	})
 }
 
+// joinType is the type of the result of errors.Join, whose parts are separate failures. Those of
+// fmt.Errorf("%w: %w") describe one failure, as in this package's own errors.
+var joinType = reflect.TypeOf(errors.Join(ErrLost, ErrClosed))
+
 // repeatsStop reports whether a function's error says only that it was told to stop.
 func repeatsStop(term context.Context, err error) bool {
+	for inner := err; inner != nil && !errors.Is(context.Cause(term), inner); inner = errors.Unwrap(inner) {
+		if joined, ok := inner.(interface{ Unwrap() []error }); ok && reflect.TypeOf(inner) == joinType {
+			return !slices.ContainsFunc(joined.Unwrap(), func(part error) bool { return !repeatsStop(term, part) })
+		}
+	}
+
 	stops := []error{context.Canceled, term.Err(), context.Cause(term), ErrLost, ErrReleased, ErrClosed}
 	return slices.ContainsFunc(stops, func(stop error) bool { return errors.Is(err, stop) })
 }

@@ -54,6 +54,7 @@ type lockOptions struct {
 	pool      bool                // acquire some of the locks instead of all
 	session   *Session
 	candidate bool // see Candidate
+	isJob     bool // a campaign of Lead, which logs an outage and tries again
 	onPlace   func(Place)
 	err       error // an option was misused
 }

@@ -3,6 +3,7 @@ package clienttest
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -125,6 +126,12 @@ func TestLeadLogsOnlyAnErrorThatIsNews(t *testing.T) {
 		"context's error": {func(context.Context, *client.Lease) error { return fmt.Errorf("query: %w", context.Canceled) }, 0},
 		"lease's error":   {func(_ context.Context, lease *client.Lease) error { return lease.Err() }, 0},
 		"other error":     {func(context.Context, *client.Lease) error { return errBoom }, 1},
+		"joined stops": {func(_ context.Context, lease *client.Lease) error {
+			return errors.Join(context.Canceled, lease.Err())
+		}, 0},
+		"other error joined with a stop": {func(_ context.Context, lease *client.Lease) error {
+			return fmt.Errorf("shut down: %w", errors.Join(lease.Err(), errBoom))
+		}, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -142,6 +149,24 @@ func TestLeadLogsOnlyAnErrorThatIsNews(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestLeadDoesNotLogTheJoinedCauseOfItsStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log jobRecorder
+		ctx, cancel := context.WithCancelCause(t.Context())
+		defer cancel(nil)
+
+		err := open(t, log.logger()).Lead(ctx, "e", "", func(ctx context.Context, _ *client.Lease) error {
+			cancel(errors.Join(errBoom, errors.New("bang")))
+			<-ctx.Done()
+			return context.Cause(ctx)
+		})
+		if err != nil {
+			t.Errorf("Lead returned %v, want nil", err)
+		}
+		log.wantLogged(t, "\n", 0)
+	})
 }
 
 func TestGrantThatRacesWithStopIsReleasedWithoutCall(t *testing.T) {
@@ -190,20 +215,24 @@ func (f writerFunc) Write(p []byte) (int, error) {
 }
 
 func TestQueuedStandbyEndsTheLoggedOutage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		server := serve(t)
-		server.Take("e")
-		outage := server.Every(ddtest.Any).Refuse(http.StatusServiceUnavailable, "unavailable")
-		var log jobRecorder
-		lead(t, dial(t, server, log.logger()), untilStopped)
+	for _, retryTimeout := range []time.Duration{client.DefaultPatience, time.Hour, -1} {
+		t.Run(retryTimeout.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				server := serve(t)
+				server.Take("e")
+				outage := server.Every(ddtest.Any).Refuse(http.StatusServiceUnavailable, "unavailable")
+				var log jobRecorder
+				lead(t, dial(t, server, log.logger(), client.WithRetryTimeout(retryTimeout)), untilStopped)
 
-		time.Sleep(time.Minute)
-		log.wantLogged(t, "no server is available for jobs", 1)
+				time.Sleep(time.Minute)
+				log.wantLogged(t, "no server is available for jobs", 1)
 
-		outage.Stop()
-		time.Sleep(2 * longestPause)
-		log.wantLogged(t, "for jobs again", 1)
-	})
+				outage.Stop()
+				time.Sleep(2 * longestPause)
+				log.wantLogged(t, "for jobs again", 1)
+			})
+		})
+	}
 }
 
 func TestClosingTheClientEndsLeadAndReleasesNothing(t *testing.T) {
