@@ -9,6 +9,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
  * Renews all leases, sessions and task claims of one client, by the rules in
@@ -58,6 +59,7 @@ final class Keeper {
 	private volatile Alarm alarm;
 	/** The share of their pause after which the leases are due this time. */
 	private volatile double jitter = KeeperSchedule.drawJitter();
+	private final AtomicBoolean hasFailed = new AtomicBoolean();
 
 	// Guarded by this, as are the schedules themselves.
 	private final Set<KeeperRequest> open = new HashSet<>();
@@ -267,7 +269,16 @@ final class Keeper {
 				step();
 			} catch (RuntimeException | LinkageError e) {
 				wake(NEVER, clock.now()); // the timer repeats a task only if it has run out of memory
+				logFailedStep(e);
 			}
 		}
+	}
+
+	/** Logs only the first failure, because the next step usually fails in the same way. */
+	private void logFailedStep(Throwable error) {
+		if (hasFailed.getAndSet(true)) return;
+
+		Background.tryRun(() -> ApiClient.LOG.log(System.Logger.Level.ERROR,
+				"cannot renew leases because of an internal error; will keep trying", error));
 	}
 }

@@ -306,6 +306,28 @@ class KeeperTest {
 		}
 	}
 
+	@Test
+	void failedStepIsLoggedAndIsNotTheLast() throws Exception {
+		HookedClock clock = new HookedClock(network);
+		List<Runnable> scheduled = new ArrayList<>();
+		Keeper keeper = new Keeper(network.context.api(), clock, (_, step) -> {
+			scheduled.add(step);
+			return () -> {};
+		});
+		keeper.update(lock("x", 30).renewer);
+		clock.hook.set(() -> {
+			clock.hook.remove();
+			throw new NoClassDefFoundError("undeployed");
+		});
+
+		try (CapturedLog log = new CapturedLog()) {
+			scheduled.removeFirst().run();
+
+			assertEquals(1, scheduled.size());
+			SharedServer.await("it is logged", () -> !log.containing("NoClassDefFoundError: undeployed").isEmpty());
+		}
+	}
+
 	/** The clock jumps by 1.7 s, in which the timer is paused. The lease then has 0.2 s left. */
 	@Test
 	void suspendDoesNotDelayTheCheckOfADeadline() throws Exception {
