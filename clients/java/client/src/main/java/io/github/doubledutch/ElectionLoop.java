@@ -72,7 +72,7 @@ final class ElectionLoop implements Job.Loop {
 
 	private void serveTerm() {
 		job.problem.end();
-		LeaderTerm next = new LeaderTerm(job, granted);
+		LeaderTerm next = new LeaderTerm(job, granted, Background.SCHEDULER);
 		term = next; // before the attempt, so that a stop either prevents the term or finds it
 
 		job.attemptUnlessStopped(() -> {
@@ -94,6 +94,6 @@ final class ElectionLoop implements Job.Loop {
 	/** Releases a grant that has raced with the stop. */
 	@Override
 	public void end() {
-		if (granted != null) new LeaderTerm(job, granted).resign();
+		if (granted != null) new LeaderTerm(job, granted, Background.SCHEDULER).resign();
 	}
 }

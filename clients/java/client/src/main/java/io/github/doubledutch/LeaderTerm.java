@@ -1,5 +1,6 @@
 package io.github.doubledutch;
 
+import io.github.doubledutch.transport.Scheduler;
 import java.io.InterruptedIOException;
 import java.nio.channels.ClosedByInterruptException;
 import java.util.Objects;
@@ -19,21 +20,31 @@ final class LeaderTerm {
 
 	private final Job job;
 	private final Lease lease;
+	private final Scheduler timer;
 	private final CountDownLatch stop = new CountDownLatch(1);
-	private final AtomicBoolean isToldToStop = new AtomicBoolean();
+	private volatile boolean isToldToStop;
 	private volatile boolean isWorking;
-	private volatile Timer.Task slowStopWarning;
+	private final AtomicBoolean isWarningScheduled = new AtomicBoolean();
+	private volatile Runnable cancelWarning;
 
-	LeaderTerm(Job job, Lease lease) {
+	LeaderTerm(Job job, Lease lease, Scheduler timer) {
 		this.job = job;
 		this.lease = lease;
+		this.timer = timer;
 	}
 
 	/** Gives the stop signal. It does not block, and further calls do nothing. */
 	void signalStop() {
-		boolean isFirst = !isToldToStop.getAndSet(true);
+		isToldToStop = true;
 		stop.countDown();
-		if (isFirst && isWorking) slowStopWarning = Background.after(SLOW_STOP, this::warnOfSlowStop);
+		watchForSlowStop();
+	}
+
+	/** Runs at the stop signal and at the start of the work, because either can come first. */
+	private void watchForSlowStop() {
+		if (isToldToStop && isWorking && !isWarningScheduled.getAndSet(true)) {
+			cancelWarning = timer.after(SLOW_STOP, this::warnOfSlowStop);
+		}
 	}
 
 	private void warnOfSlowStop() {
@@ -66,6 +77,7 @@ final class LeaderTerm {
 		LossGuard guard = LossGuard.enter(lease, this::signalStop);
 		isWorking = true;
 		try {
+			watchForSlowStop();
 			work.run(lease, stop);
 			return null;
 		} catch (Throwable e) {
@@ -73,13 +85,13 @@ final class LeaderTerm {
 		} finally {
 			isWorking = false;
 			guard.leave();
-			if (slowStopWarning != null) slowStopWarning.cancel();
+			if (cancelWarning != null) cancelWarning.run();
 		}
 	}
 
 	private void log(Throwable error) {
 		// The work may have seen the end of its lease before the stop signal.
-		boolean hasStopped = isToldToStop.get() || !lease.isHeld();
+		boolean hasStopped = isToldToStop || !lease.isHeld();
 		boolean onlyRepeatsStop = error == null || isInterrupt(error)
 				|| causesOf(error).anyMatch(LeaseLostException.class::isInstance);
 		if (hasStopped && onlyRepeatsStop) return;

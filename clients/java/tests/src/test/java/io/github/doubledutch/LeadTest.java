@@ -12,6 +12,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import io.github.doubledutch.transport.Reply;
 import io.github.doubledutch.transport.Request;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
@@ -191,6 +192,32 @@ class LeadTest {
 		job.close();
 
 		assertEquals(0, releases());
+	}
+
+	/** A job can be closed after its term has begun, and before its work is called. */
+	@ParameterizedTest
+	@ValueSource(booleans = {true, false})
+	void slowStopIsLogged(boolean stopsBeforeTheCall) throws Exception {
+		List<Runnable> warnings = new ArrayList<>();
+		ClientContext context = network.client("a").context();
+		Job job = new Job(context, "slow leader", _ -> null);
+		LeaderTerm term = new LeaderTerm(job, new LockRequest(context, null, "e").lock(), (_, warning) -> {
+			warnings.add(warning);
+			return () -> warnings.remove(warning);
+		});
+		if (stopsBeforeTheCall) term.signalStop();
+		AtomicInteger scheduled = new AtomicInteger();
+
+		term.serve((_, _) -> {
+			term.signalStop();
+			term.signalStop();
+			scheduled.set(warnings.size());
+			warnings.forEach(Runnable::run);
+		});
+
+		assertEquals(1, scheduled.get());
+		assertEquals(List.of(), warnings);
+		await("it is logged", () -> !log.containing("slow leader\" was told to stop 10 s ago").isEmpty());
 	}
 
 	@Test
