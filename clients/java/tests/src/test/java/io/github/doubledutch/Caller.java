@@ -26,6 +26,11 @@ final class Caller {
 		return start(() -> assertThrows(type, call));
 	}
 
+	/** Returns whether the call has ended, or waits for another thread. */
+	boolean hasEndedOrWaits() {
+		return outcome.isDone() || thread.getState() == Thread.State.WAITING;
+	}
+
 	void interrupt() {
 		thread.interrupt();
 	}
