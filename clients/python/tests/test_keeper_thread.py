@@ -3,6 +3,7 @@
 import os
 import threading
 import unittest
+from collections.abc import Callable
 from unittest import mock
 
 from doubledutch import Client
@@ -24,9 +25,9 @@ def await_renewal(*leases):
 
 
 class ProcessTest(FakeCase):
-    def run_program(self, text: str) -> bytes:
+    def run_program(self, text: str, act: Callable[[Received], Action] = grant) -> bytes:
         """Returns the program's output. It must log nothing."""
-        self.server = self.serve(grant)
+        self.server = self.serve(act)
         done = run_script(self.server.url, f"url = {self.server.url!r}\n{PRELUDE}{text}")
         self.assertEqual(done.stderr, b"")
         return done.stdout
@@ -79,6 +80,42 @@ with dd.lock("after") as lease:
 print("renewed")
 """
         self.assertEqual(self.run_program(text), b"renewed\n")
+
+    @has("gevent")
+    def test_lease_from_before_the_gevent_patch_is_renewed_and_reports_its_loss(self) -> None:
+        def act(received: Received) -> Action:
+            is_broken = "POST /v1/locks/break" in self.server.paths() and received.path == "/v1/locks/before/renew"
+            return BROKEN if is_broken else grant(received)
+
+        text = """
+import logging, math, warnings
+warnings.simplefilter("ignore")  # gevent warns that ssl is already imported
+logging.disable(logging.WARNING)  # the loss
+reported = []
+def on_lost(_):
+    while keeper in keeper._timer._busy:  # the callback must outlast the keeper's last step
+        keeper._step_by(0)
+        time.sleep(0.01)
+    reported.append("reported")
+
+schedule = doubledutch.keeper.schedule
+schedule.RENEW_AFTER = schedule.MAX_FIRST_DELAY = math.inf  # a request that ends after the patch prints a KeyError
+lease = dd.lock("before", on_lost=on_lost)
+keeper = lease._renewer._keeper
+import gevent.monkey
+gevent.monkey.patch_all()
+dd.lock("after").release()  # leaves a connection that only this thread can use
+
+schedule.RENEW_AFTER = 0.1 / 600
+keeper._step_by(0)
+await_renewal(lease)
+await_renewal(lease)
+dd.lock("break").release()
+while not reported:
+    time.sleep(0.01)
+print(*reported)
+"""
+        self.assertEqual(self.run_program(text, act), b"reported\n")
 
     def test_leases_are_renewed_between_calls_that_hold_the_gil(self) -> None:
         text = """

@@ -26,6 +26,13 @@ def sockets_are_thread_bound() -> bool:
     return bool(is_patched and is_patched("socket") and not is_patched("threading"))
 
 
+def threads_are_greenlets() -> bool:
+    """Returns whether gevent or eventlet has patched threads, so that a new one runs only while its starter yields."""
+    by_gevent = if_imported("gevent.monkey", "is_module_patched")
+    by_eventlet = if_imported("eventlet.patcher", "is_monkey_patched")
+    return bool((by_gevent and by_gevent("threading")) or (by_eventlet and by_eventlet("thread")))
+
+
 class Stopped(Exception):
     """The flow was stopped by another thread."""
 

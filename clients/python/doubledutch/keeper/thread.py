@@ -6,10 +6,11 @@ import math
 import os
 import queue
 import threading
+import time
 import weakref
 
 from ..call.flow import MAX_SLEEP
-from ..call.runner import Runner, notify_in_thread, sockets_are_thread_bound
+from ..call.runner import Runner, notify_in_thread, sockets_are_thread_bound, threads_are_greenlets
 from ..values import tracing
 from ..values.imported import if_imported
 from ..values.interruptions import start_thread
@@ -18,6 +19,8 @@ from .keeper import Keeper
 
 PAUSE_AFTER_ERROR = 0.1
 """Seconds until a step is repeated after an unexpected error, such as a MemoryError."""
+WAKEUP_POLL_INTERVAL = 0.1
+"""How often a timer that runs greenlets looks for wakeups, in seconds."""
 
 
 class ThreadKeeper(Keeper):
@@ -44,11 +47,19 @@ class ThreadKeeper(Keeper):
         if clock() >= self._next_step:
             self._next_step = math.inf  # a lease that is added during the step must ask for the next one
             try:
-                self._next_step = self._runner.run(self.step())
+                self._next_step = self._run_step()
             except Exception as error:
                 self._next_step = clock() + PAUSE_AFTER_ERROR
                 notify_in_thread(_log_error, error)
         return self._next_step - clock()
+
+    def _run_step(self) -> float:
+        if not self._timer.predates_patch():
+            return self._runner.run(self.step())
+
+        # A patched socket works only in the thread that opened it. These close when the step's requests have ended.
+        runner = Runner(self._settings, self._runner.transport.with_own_pool())
+        return runner.run(self.step(), gate=self._timer.run_greenlets)
 
 
 class _Timer:
@@ -60,6 +71,21 @@ class _Timer:
         self._busy: set[ThreadKeeper] = set()  # only the thread uses it
         # Held by the thread itself. If its starter took it, an interruption could leave it held without a thread.
         self._running = threading.Lock()
+        self._is_native = not threads_are_greenlets()
+        self._runs_greenlets = False
+
+    def predates_patch(self) -> bool:
+        """Returns whether gevent or eventlet has patched threads since this timer was created."""
+        return self._is_native and threads_are_greenlets()
+
+    def run_greenlets(self) -> None:
+        """Keeps the thread from blocking on its queue, and from ending.
+
+        After a patch, the requests and callbacks that this native thread starts are greenlets inside
+        it, which run only while it sleeps. Call this only once there is one: the first patched sleep
+        imports modules, and gevent fails if the application's thread is importing them too.
+        """
+        self._runs_greenlets = True
 
     def keeper_of(self, application: Runner) -> ThreadKeeper:
         return self._keepers.get(application) or self._keepers.setdefault(application, ThreadKeeper(application, self))
@@ -94,11 +120,15 @@ class _Timer:
                 pause = self._step_keepers()
             except Exception:  # such as a MemoryError; the leases of all clients depend on this thread
                 pause = PAUSE_AFTER_ERROR
-            if not self._busy:
+            if not self._busy and not self._runs_greenlets:
                 return
 
     def _receive_wakeups(self, timeout: float) -> None:
         """Waits for the first wakeup, and then takes those that have piled up."""
+        if self._runs_greenlets:
+            time.sleep(min(timeout, WAKEUP_POLL_INTERVAL))
+            timeout = 0.0
+
         with contextlib.suppress(queue.Empty):
             while True:
                 keeper, moment = self._wakeups.get(timeout=timeout)

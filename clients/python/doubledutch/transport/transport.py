@@ -175,6 +175,10 @@ class Transport:
         self._idle: dict[Endpoint, list[Connection]] = {}
         self._pid = os.getpid()
 
+    def with_own_pool(self) -> Transport:
+        """Returns a transport that shares no connection with this one."""
+        return Transport(self._tls)
+
     def send(
         self, endpoint: Endpoint, request: Request, timeout: float, stream: bool = False, new_connection: bool = False,
         overtime: float = 0.0,
