@@ -307,10 +307,10 @@ asyncio.run(main())
         self.assertEqual(self.run_holder(text), b"")
 
     @has("gevent")
-    def test_lease_is_renewed_if_gevent_has_replaced_threads(self) -> None:
+    def test_lease_is_renewed_with_one_warning_if_gevent_has_replaced_threads(self) -> None:
         patch = "import warnings\nwarnings.simplefilter('ignore')\nimport gevent.monkey\ngevent.monkey.patch_all()\n"
         errors = self.run_holder("asyncio.run(hold('a', asyncio.sleep))", before=patch)
-        self.assertEqual(errors, b"")
+        self.assertRegex(errors, rb"\Acannot start the renewal thread, .* with greenlets\n\Z")
 
     @has("gevent")
     def test_blocked_loop_keeps_its_lease_without_a_warning_if_gevent_has_patched_only_sockets(self) -> None:

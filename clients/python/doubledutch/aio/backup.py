@@ -16,6 +16,7 @@ from collections.abc import Callable
 
 from ..call.flow import MAX_SLEEP, Flow
 from ..call.runner import Runner as BlockingRunner
+from ..call.runner import threads_are_greenlets
 from ..keeper.keeper import Keeper
 from ..keeper.renewing import Renewal
 from ..keeper.schedule import usual_pause
@@ -49,12 +50,15 @@ class Backup(Keeper):
         self._in_thread = keeper_of(self._blocking)  # a fork replaces it
         try:
             self._in_thread.add(renewal)
-            self._has_thread = True
+            obstacle = "gevent or eventlet has replaced threads with greenlets" if threads_are_greenlets() else None
         except RuntimeError as error:
             if is_interruption(error):
                 raise
-            self._has_thread = False
-            self._warn_once("cannot start the renewal thread, so a blocked event loop can cost a lease: %s", error)
+            obstacle = str(error)
+
+        self._has_thread = obstacle is None
+        if not self._has_thread:
+            self._warn_once("cannot start the renewal thread, so a blocked event loop can cost a lease: %s", obstacle)
 
         self.add(renewal)
         return self._in_thread
