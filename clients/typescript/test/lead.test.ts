@@ -130,6 +130,27 @@ describe("lead", () => {
 		assert.match(warnings.join("\n"), /^doubledutch: cannot run jobs; .*\ndoubledutch: can run jobs again$/);
 	});
 
+	it("pauses after a first campaign that has failed", async () => {
+		network = () => Promise.reject(new TransportError("refused", true, "closed"));
+		await world.run(newClient().lead("db", obey));
+		network = perfect(server);
+
+		await advance(2_000);
+		assert.equal(calls, 0);
+		await advance(3_001);
+		assert.equal(calls, 1);
+	});
+
+	it("queues at once if its first campaign finds a leader", async () => {
+		const rival = await world.run(newClient().campaign("db"));
+		await world.run(newClient().lead("db", obey));
+
+		await world.run(rival.release());
+		await advance(1_000);
+
+		assert.equal(calls, 1);
+	});
+
 	for (const [options, message] of [
 		[{ key: "k" }, /lead has no option key/],
 		[{ wait: "1s" }, /lead has no option wait/],

@@ -96,6 +96,7 @@ class Candidate implements JobLoop {
 	readonly #leader: string;
 	/** The lease that the first campaign has won. */
 	#firstTerm: Lease | undefined;
+	#hasFirstCampaignFailed = false;
 
 	constructor(job: Lifecycle, work: LeaderWork, options: AcquireOptions) {
 		this.#job = job;
@@ -110,7 +111,8 @@ class Candidate implements JobLoop {
 			this.#firstTerm = await this.#campaign({ wait: "0s", failsFast: true });
 		} catch (error) {
 			if (error instanceof RefusedError || this.#job.stopping.aborted) throw error;
-			if (!(error instanceof HeldError)) this.#logFailedCampaign(error);
+			this.#hasFirstCampaignFailed = !(error instanceof HeldError);
+			if (this.#hasFirstCampaignFailed) this.#logFailedCampaign(error);
 		}
 	}
 
@@ -121,8 +123,8 @@ class Candidate implements JobLoop {
 		if (this.#firstTerm) {
 			await pause(0); // `lead` returns before the function starts
 			await this.#serveTerm(this.#firstTerm);
-			await pause(this.#job.drawPause());
 		}
+		if (this.#firstTerm || this.#hasFirstCampaignFailed) await pause(this.#job.drawPause());
 
 		while (!stopping.aborted) {
 			try {
