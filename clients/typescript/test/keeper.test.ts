@@ -24,6 +24,8 @@ type Respond = (sent: Sent) => Promise<SimResponse | undefined> | SimResponse | 
 let world: World;
 let sent: Sent[];
 let respond: Respond;
+/** Whether a request of the keeper gets a connection, or waits for one for ever. */
+let connects: boolean;
 /** The nodes whose idle connections have been closed. */
 let closed: string[];
 let warnings: string[];
@@ -36,6 +38,7 @@ beforeEach(() => {
 	world = new World();
 	[sent, closed, warnings, ttls] = [[], [], [], new Map<string, number>()];
 	respond = renew;
+	connects = true;
 });
 
 const success = (name: string) => ({ status: 200, expires_in: ttls.get(name) });
@@ -55,6 +58,8 @@ const network: Network = async (request, signal) => {
 		const one: Sent = { at: world.now, node: hostname, names: subjectsOf(request).map(nameOf), size: Buffer.byteLength(request.body ?? "") };
 		sent.push(one);
 		signal.addEventListener("abort", () => (one.abortedAt = world.now));
+
+		if (!connects) return untilAborted(signal);
 
 		const pending = respond(one); // it throws if there is no connection
 		request.onSend();
@@ -216,6 +221,20 @@ describe("what a response does", () => {
 		await until(600_000);
 
 		assert.deepEqual([short.held, sent[0]?.abortedAt], [true, 25_000]);
+	});
+
+	it("ends a request that is still connecting with the last lease, because it would delay an exit", async () => {
+		const dd = newClient();
+		const leases = [await lock(dd, "x", 30), await lock(dd, "y", 30)];
+		connects = false;
+		await until(11_000);
+
+		for (const lease of leases) {
+			await world.run(lease.release());
+			await world.run(world.sleep(500));
+		}
+
+		assert.deepEqual(sent.map(({ abortedAt }) => abortedAt), [11_500]);
 	});
 
 	it("ends only the lease whose own result says so", async () => {

@@ -7,6 +7,7 @@ import type { AddressInfo, Socket } from "node:net";
 import { describe, it, type TestContext } from "node:test";
 
 import { Client } from "../src/node.js";
+import { nextTurn } from "../src/node/event-loop.js";
 import { nodePlatform } from "../src/node/transport/platform.js";
 
 /** A server under the name "localhost", and a resolver whose responses the test can hold back. */
@@ -126,4 +127,22 @@ describe("a name's previous address, without TLS", () => {
 			assert.equal(first?.socket === second?.socket, findsLease);
 		});
 	}
+});
+
+it("a background request may take long to connect", async (t) => {
+	const network = new Network();
+	await network.newClient(t);
+	const platform = nodePlatform(() => ({}));
+	const request = { method: "DELETE", url: network.url, headers: {}, body: undefined, isBackground: true, onSend: () => undefined };
+	t.mock.timers.enable({ apis: ["setTimeout"] });
+
+	const isHeld = network.holdLookups();
+	const reply = platform.send(request, new AbortController().signal);
+	await isHeld;
+	await nextTurn(); // the request gets its socket
+	t.mock.timers.tick(10_000);
+	await nextTurn();
+	network.finishLookups();
+
+	assert.equal((await reply).status, 200);
 });

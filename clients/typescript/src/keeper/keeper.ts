@@ -123,7 +123,20 @@ export class Keeper {
 	 */
 	remove(lease: Renewable): void {
 		this.#schedules.delete(lease);
-		if (this.#schedules.size === 0 && this.#open.size === 0) this.#stopTimer();
+		if (this.#schedules.size > 0) return;
+
+		if (this.#host.isApplication) this.#endUnconnected();
+		if (this.#open.size === 0) this.#stopTimer();
+	}
+
+	/** Ends the requests that have no connection yet, because Node does not exit while one connects. */
+	#endUnconnected(): void {
+		for (const request of this.#open.keys()) {
+			if (request.mayHaveArrived) continue;
+
+			this.#open.delete(request);
+			request.abort();
+		}
 	}
 
 	/** Forgets all leases, and ends the open requests. */

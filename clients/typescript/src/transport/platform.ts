@@ -133,7 +133,7 @@ export interface WireOptions {
 	readonly needsLease?: boolean | undefined;
 	/** For such a request, whether a response of status 200 shows that. By default, each does. */
 	readonly findsLease?: ((body: string) => boolean) | undefined;
-	/** It does not keep the process alive. */
+	/** Once it has a connection, it does not keep the process alive. */
 	readonly isBackground?: boolean | undefined;
 }
 

@@ -148,7 +148,7 @@ export function nodePlatform(secure: (reread?: boolean) => Secure): Platform {
 		send: (request, signal) => send(request, signal, routeWithQueue),
 		sendSeparately(request, signal) {
 			const separate = newRouter(secure, { keepAlive: false });
-			return send({ ...request, isBackground: true }, signal, separate);
+			return send(request, signal, separate, connectInBackground);
 		},
 		enqueue(base, lane, start) {
 			if (!base.startsWith("https:")) return undefined;
@@ -168,30 +168,40 @@ export function nodePlatform(secure: (reread?: boolean) => Secure): Platform {
 	return platform;
 }
 
-/**
- * How long a background socket may take to connect, in ms. It allows for one lost packet, and
- * includes the name lookup but not the TLS handshake.
- */
-const BACKGROUND_CONNECT_TIMEOUT = 1_250;
-
 /** Lets the process exit despite a socket. Node waits for one that is connecting even so. */
 function moveToBackground(socket: Socket): void {
 	socket.unref(); // until an agent reuses it
+}
+
+/**
+ * How long a probe may take to connect, in ms. It allows for one lost packet, and includes the name
+ * lookup but not the TLS handshake. A renewal has no such limit, because a lease may depend on it.
+ */
+const PROBE_CONNECT_TIMEOUT = 1_250;
+
+/** Like `moveToBackground`, but also gives up on a socket that is slow to connect. */
+function connectInBackground(socket: Socket): void {
+	moveToBackground(socket);
 	if (!socket.connecting) return;
 
 	const giveUp = () => {
 		if (socket.connecting) socket.destroy();
 	};
 	// A busy event loop runs its timers before it notices that the socket has connected.
-	setTimeout(() => setImmediate(giveUp), BACKGROUND_CONNECT_TIMEOUT).unref();
+	setTimeout(() => setImmediate(giveUp), PROBE_CONNECT_TIMEOUT).unref();
 }
 
-function send(request: WireRequest, signal: Signal, route: Router): Promise<WireReply> {
+function send(
+	request: WireRequest,
+	signal: Signal,
+	route: Router,
+	prepareSocket = request.isBackground ? moveToBackground : undefined,
+): Promise<WireReply> {
 	const url = new URL(request.url);
 	// Passing the parts is cheaper than passing the URL.
 	const target = { path: url.pathname + url.search, ...addressOf(url), ...route(url) };
 
-	const { body, findsLease, isBackground: background = false } = request;
+	const { body, findsLease } = request;
 	const headers: http.OutgoingHttpHeaders = Object.assign(
 		{},
 		request.headers,
@@ -222,7 +232,7 @@ function send(request: WireRequest, signal: Signal, route: Router): Promise<Wire
 			headers,
 			lookup: isSecure || request.needsLease ? lookupWithFallback(onFallback) : freshLookup,
 			abandoned: signal,
-			background,
+			prepareSocket,
 		};
 		const outgoing = module.request(options);
 
@@ -232,7 +242,7 @@ function send(request: WireRequest, signal: Signal, route: Router): Promise<Wire
 
 		// Until the connection is established, a failed request has certainly had no effect.
 		outgoing.on("socket", (socket) => {
-			if (background) moveToBackground(socket);
+			prepareSocket?.(socket);
 			if (socket.connecting) socket.once(isSecure ? "secureConnect" : "connect", onSend);
 			else onSend();
 		});
@@ -354,8 +364,8 @@ function authorizationFor(proxy: URL): http.OutgoingHttpHeaders {
 interface TunnelOptions {
 	/** Aborts if the request no longer needs a connection. */
 	readonly abandoned?: Signal;
-	/** The connection must not keep the process alive. */
-	readonly background?: boolean;
+	/** Is called with the socket, if that must not keep the process alive. */
+	readonly prepareSocket?: ((socket: Socket) => void) | undefined;
 }
 
 /** An agent that reaches HTTPS servers through a proxy, with CONNECT. */
@@ -385,7 +395,7 @@ class Tunnel extends SecureAgent {
 			agent: false,
 			lookup: lookupWithFallback(),
 		});
-		if (options.background) request.on("socket", moveToBackground);
+		if (options.prepareSocket) request.on("socket", options.prepareSocket);
 
 		// Until the callback is called, nothing else can end the request that waits for the tunnel.
 		let secure: tls.TLSSocket | undefined;
