@@ -4,8 +4,11 @@ import (
 	"bufio"
 	"io"
 	"net"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
@@ -38,6 +41,26 @@ func TestCommandThatIsTooLongAbortsItsMulti(t *testing.T) {
 	c.expect(":0", "DBSIZE")
 }
 
+func TestMultiThatExceedsALimitExecutesNothing(t *testing.T) {
+	for _, commands := range [][][]string{
+		slices.Repeat([][]string{{"PING"}}, maxQueued),
+		slices.Repeat([][]string{{"ECHO", strings.Repeat("x", maxRequest/2)}}, 2),
+	} {
+		withServer(t, func(t *testing.T, s *testServer) {
+			c := s.connect()
+			c.expect("+OK", "MULTI")
+			c.expect("+QUEUED", "SET", "a", "1")
+
+			if got := c.pipeline(commands...)[len(commands)-1]; got != "-"+string(errMultiTooLong) {
+				t.Errorf("%d times %s: got %s, want %v", len(commands), commands[0][0], got, errMultiTooLong)
+			}
+
+			c.expect("-EXECABORT", "EXEC")
+			c.expect(":0", "DBSIZE")
+		})
+	}
+}
+
 // A client would mistake an unexpected reply for the reply to its next command.
 func TestSuppressedRepliesAreNotSent(t *testing.T) {
 	withServer(t, func(_ *testing.T, s *testServer) {
@@ -49,6 +72,18 @@ func TestSuppressedRepliesAreNotSent(t *testing.T) {
 		c.send([]string{"CLIENT", "REPLY", "OFF"}, setNXCommand("b", "mine"), []string{"GET", "b"})
 		c.expect("+OK", "CLIENT", "REPLY", "ON")
 		c.expect(":2", "DBSIZE")
+	})
+}
+
+// A short script can return megabytes, so the replies to a pipeline must not pile up in memory.
+func TestLargeReplyIsSentBeforeTheNextCommandRuns(t *testing.T) {
+	withServer(t, func(_ *testing.T, s *testServer) {
+		const large, next = "return ('x'):rep(ARGV[1])", "return 1"
+
+		s.connect().send([]string{"EVAL", large, "0", strconv.Itoa(maxBufferedReplies)}, []string{"SCRIPT", "LOAD", next})
+		synctest.Wait()
+
+		s.connect().expect("[:1 :0]", "SCRIPT", "EXISTS", hashOf(large), hashOf(next))
 	})
 }
 

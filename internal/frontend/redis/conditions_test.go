@@ -10,7 +10,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// The key "a" has the value x, "h" is a hash, and both have a minute left.
+// The key "a" has the value x and a minute left, and "h" is a persistent hash.
 func TestCommandThatIsRejectedOrDoesNotMatchChangesNothing(t *testing.T) {
 	const state = "return {redis.call('get', 'a'), redis.call('pttl', 'a'), redis.call('hget', 'h', 'me'), redis.call('dbsize')}"
 
@@ -34,6 +34,18 @@ func TestCommandThatIsRejectedOrDoesNotMatchChangesNothing(t *testing.T) {
 		"WATCH " + markerPrefix + "a":                "-UNSUPPORTED",
 		"PEXPIRE a 5000 NX":                          ":0",
 		"PEXPIRE a 5000 NX LT":                       "-ERR NX and XX, GT or LT",
+		"PEXPIRE a 5000 GT":                          ":0",
+		"PEXPIRE a 90000 LT":                         ":0",
+		"PEXPIRE h 5000 GT":                          ":0",
+		"PEXPIRE h 5000 XX":                          ":0",
+		"PERSIST b":                                  ":0",
+		"PERSIST h":                                  ":0",
+		"GETDEL b":                                   "$-1",
+		"SET a y KEEPTTL PX 5000":                    "-ERR syntax error",
+		"SET a y PX":                                 "-ERR syntax error",
+		"MSETNX b 1 c":                               "-ERR wrong number of arguments",
+		"HINCRBY h me -1":                            "-" + string(errCount),
+		"FLUSHALL LATER":                             "-ERR syntax error",
 		"PEXPIRE a 5000 NX XX":                       "-ERR NX and XX, GT or LT",
 		"DEL a " + strings.Repeat("x", maxRequest+1): "-" + string(errTooLong),
 	} {

@@ -23,3 +23,28 @@ func TestTTLAboveTheMaximumIsLoggedOnceAMinute(t *testing.T) {
 		}
 	})
 }
+
+// With another TTL than its client expects, a lock ends too early or outlives a dead holder.
+func TestKeyHasTheTTLThatItsLastCommandGaveIt(t *testing.T) {
+	withServer(t, func(_ *testing.T, s *testServer) {
+		c := s.connect()
+		for _, step := range []struct{ commands, ttl string }{
+			{"SET a x EX 60", ":60"},
+			{"SET a y KEEPTTL", ":60"},
+			{"EXPIRE a 90 GT", ":90"},
+			{"EXPIRE a 30 LT", ":30"},
+			{"EXPIRE a 40 XX", ":40"},
+			{"PERSIST a", ":-1"},
+			{"EXPIRE a 50 LT", ":50"},
+			{"DEL a", ":-2"},
+			{"HINCRBY a me 1; EXPIRE a 60", ":60"},
+			{"EXPIRE a 600; HINCRBY a me 1", ":600"},
+		} {
+			c.expectMulti("[", strings.Split(step.commands, ";")...)
+
+			if got := c.do("TTL", "a"); got != step.ttl {
+				t.Errorf("after %s: got the TTL %s, want %s", step.commands, got, step.ttl)
+			}
+		}
+	})
+}

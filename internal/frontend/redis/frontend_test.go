@@ -117,6 +117,27 @@ func TestMetadataRoundTrip(t *testing.T) {
 	}
 }
 
+// Libraries use random bytes as values. If two of them were stored alike, one client could release
+// the lock of another.
+func TestValueIsStoredExactly(t *testing.T) {
+	withServer(t, func(_ *testing.T, s *testServer) {
+		c := s.connect()
+		for _, text := range []string{"\xff", " x", "x ", "two\nlines", "\x7f", "\u202e"} {
+			c.expectPipeline("+OK "+text+" :1", setNXCommand("a", text), []string{"GET", "a"}, []string{"DELIFEQ", "a", text})
+		}
+	})
+}
+
+// A client may go on to delete the keys that it has listed.
+func TestListingReturnsOnlyMatchingKeys(t *testing.T) {
+	withServer(t, func(_ *testing.T, s *testServer) {
+		s.hold("a:theirs", "")
+		s.hold("a:mine", "")
+
+		s.connect().expectMulti("[+OK [a:mine]]", "SET b:theirs 1", "KEYS *:mine")
+	})
+}
+
 func TestMultiMemoryIsLinear(t *testing.T) {
 	c := newServer(t).connect()
 	c.expect("+OK", "MULTI")

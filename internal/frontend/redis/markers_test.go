@@ -2,6 +2,7 @@ package redis
 
 import (
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -60,6 +61,19 @@ func TestLateCopyOfUnlockChangesNothing(t *testing.T) {
 		})
 		first.expect("still held", leaveCommand("inner")...)
 		first.expect("2", "HGET", "a", "me")
+	})
+}
+
+// The first copy of an unlock commits between two reads of its retry. The retry must not combine
+// the missing marker with the released lock, and conclude that the lock was lost.
+func TestRetriedUnlockSeesMarkerAndLockAtTheSameTime(t *testing.T) {
+	withServer(t, func(_ *testing.T, s *testServer) {
+		const retry = "return redis.call('get', ARGV[1]) or redis.call('hget', 'a', 'me') or 'not held'"
+		first, second := s.peer(0).connect(), s.connect()
+		second.expect(":1", enterCommand...)
+		s.afterRead = sync.OnceFunc(func() { first.expect("released", leaveCommand("only")...) })
+
+		second.expect("released", "EVAL", retry, "0", markerPrefix+"only")
 	})
 }
 

@@ -2,6 +2,7 @@ package redis
 
 import (
 	"context"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -55,9 +56,68 @@ func TestSubscriptionUsesTheLatestLogin(t *testing.T) {
 		waiter.expect("[", "SUBSCRIBE", redissonChannel+"{job}")
 		waiter.expect("+OK", "AUTH", "new")
 		s.release("job", s.hold("job", ""))
-		if err := waiter.conn.SetReadDeadline(time.Now().Add(time.Second)); err != nil {
-			t.Fatal(err)
-		}
-		waiter.expectReply("[message " + redissonChannel + "{job} 0]")
+		waiter.expectMessage("{job}")
 	})
+}
+
+func TestSubscriptionOutlastsThoseOfOtherClients(t *testing.T) {
+	withServer(t, func(_ *testing.T, s *testServer) {
+		waiter, other := s.connect(), s.connect()
+		waiter.expect("[subscribe", "SUBSCRIBE", redissonChannel+"job")
+		other.expect("[subscribe", "SUBSCRIBE", redissonChannel+"job")
+		other.expect("[unsubscribe "+redissonChannel+"job :0]", "UNSUBSCRIBE")
+
+		s.release("job", s.hold("job", ""))
+
+		waiter.expectMessage("job")
+		other.expect("+PONG", "PING")
+	})
+}
+
+// One of the missed events may be the release that the subscriber waits for.
+func TestSubscriberIsNotifiedOfMissedEvents(t *testing.T) {
+	withServer(t, func(_ *testing.T, s *testServer) {
+		waiter := s.connect()
+		waiter.expect("[subscribe", "SUBSCRIBE", redissonChannel+"job")
+
+		s.frontend.wake("")
+
+		waiter.expectMessage("job")
+	})
+}
+
+func TestSubscriberThatFallsBehindIsDisconnected(t *testing.T) {
+	withServer(t, func(_ *testing.T, s *testServer) {
+		c := s.connect()
+		c.expect("[psubscribe", "PSUBSCRIBE", "r"+springPattern)
+		s.frontend.wake("r:first")
+		synctest.Wait() // the server is blocked in writing that message
+
+		for i := range maxPendingMessages + 1 {
+			s.frontend.wake("r:" + strconv.Itoa(i))
+		}
+
+		c.expectReply("connection failed")
+	})
+}
+
+// In RESP2, a client cannot tell an array that replies to a command from a message.
+func TestRESP2SubscriberRunsNoCommands(t *testing.T) {
+	withServer(t, func(_ *testing.T, s *testServer) {
+		c := s.connect()
+		c.expect("[subscribe", "SUBSCRIBE", redissonChannel+"job")
+
+		c.expect("-ERR Can't execute 'set'", setNXCommand("a", "mine")...)
+		c.expect("[pong ]", "PING")
+	})
+}
+
+// expectMessage reads the message that tells Redisson of a release. It must arrive within a second,
+// so the test must run in a bubble.
+func (c *testClient) expectMessage(lock string) {
+	c.t.Helper()
+	if err := c.conn.SetReadDeadline(time.Now().Add(time.Second)); err != nil {
+		c.t.Fatal(err)
+	}
+	c.expectReply("[message " + redissonChannel + lock + " 0]")
 }

@@ -13,6 +13,8 @@ import (
 const renewAllScript = `local r = {} for i = 1, #KEYS, 1 do if (redis.call('hexists', KEYS[i], ARGV[i + 1]) == 1) then
 	redis.call('pexpire', KEYS[i], ARGV[1]); table.insert(r, 1); else table.insert(r, 0); end; end; return r;`
 
+const releaseAllScript = `for _, k in ipairs(KEYS) do if redis.call('get', k) == ARGV[1] then redis.call('del', k) end end`
+
 var perKeyScripts = []string{
 	renewAllScript,
 	`local n = 0 for _, k in ipairs(KEYS) do if redis.call('hexists', k, ARGV[2]) == 1 then n = n + redis.call('pexpire', k, ARGV[1]) end end return n`,
@@ -145,4 +147,18 @@ func TestPerKeyScriptChecksPermissions(t *testing.T) {
 	c.expect(":1", "HINCRBY", "web/mine", "me", "1")
 	c.expect("-NOPERM", "EVAL", renewAllScript, "2", "web/mine", "web/theirs", "60000", "me", "me")
 	c.expect("[:1 :0]", "EVAL", renewAllScript, "2", "web/mine", "db/free", "60000", "me", "me")
+}
+
+func TestPerKeyScriptInMultiCommitsWithItsBlock(t *testing.T) {
+	withServer(t, func(_ *testing.T, s *testServer) {
+		s.hold("a", "")
+		c := s.connect()
+		c.expect("+OK", "MULTI")
+		c.expect("+QUEUED", "EVAL", releaseAllScript, "1", "a", "x")
+		c.expect("+QUEUED", "INCR", "counter")
+
+		c.expect("-UNSUPPORTED", "EXEC")
+
+		c.expect("x", "GET", "a")
+	})
 }

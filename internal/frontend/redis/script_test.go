@@ -32,6 +32,7 @@ func TestScriptReplies(t *testing.T) {
 		`return redis.call('ping')`:                                      "+PONG\r\n",
 		`return redis.call('echo', 1e15)`:                                "$16\r\n1000000000000000\r\n",
 		`return redis.error_reply('NO way')`:                             "-NO way\r\n",
+		`redis.call('nosuch') return 1`:                                  "-ERR unknown command",
 		`return redis.pcall('nosuch').err:sub(1, 3)`:                     "$3\r\nERR\r\n",
 		`redis.setresp(3) return {true, false}`:                          "*2\r\n#t\r\n#f\r\n",
 		"#!lua flags=no-writes,allow-oom\nerror('x')":                    "-ERR user_script:2: x",
@@ -75,6 +76,7 @@ func TestReadOnlyScriptCannotWrite(t *testing.T) {
 		c.expect(rejected, "EVAL_RO", releaseScript, "1", "a", "x")
 		c.expect(rejected, "EVALSHA_RO", hashOf(releaseScript), "1", "a", "x")
 		c.expect(rejected, "EVAL", "#!lua flags=no-writes\n"+releaseScript, "1", "a", "x")
+		c.expect(rejected, "EVAL_RO", releaseAllScript, "1", "a", "x")
 	}
 	c.expect("-ERR Can not execute a script with write flag", "EVAL_RO", "#!lua\nreturn 1", "0")
 	c.expect("x", "EVAL_RO", "return redis.call('get', 'a')", "0")
@@ -192,4 +194,25 @@ func TestScriptCannotListWithoutBound(t *testing.T) {
 	c := newServer(t).connect()
 	c.expect(":1", "EVAL", script, "0", strconv.Itoa(maxPages))
 	c.expect("-ERR the transaction calls KEYS, SCAN or DBSIZE too often", "EVAL", script, "0", strconv.Itoa(maxPages+1))
+}
+
+// Some clients put a new value into the source of each script.
+func TestScriptCacheIsBounded(t *testing.T) {
+	for _, tc := range []struct{ scripts, padding int }{
+		{maxScripts + 1, 0},
+		{maxScriptBytes/(maxScript/2) + 1, maxScript / 2},
+	} {
+		var cache scripts
+		comment := " --" + strings.Repeat("x", tc.padding)
+
+		for i := range tc.scripts {
+			if _, err := cache.load("return " + strconv.Itoa(i) + comment); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		if got := cache.count(); got >= tc.scripts {
+			t.Errorf("with %d bytes of padding: got %d cached scripts, want fewer than %d", tc.padding, got, tc.scripts)
+		}
+	}
 }

@@ -3,8 +3,11 @@ package redis
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 func TestSignalListNeedsThePermissionForItsLock(t *testing.T) {
@@ -34,4 +37,25 @@ func TestBreakingALockMaySignalItsWaiters(t *testing.T) {
 	const forceRelease = `redis.call("del", KEYS[2]) redis.call("lpush", KEYS[2], 1) return redis.call("del", KEYS[1])`
 	operator.expect(":1", "EVAL", forceRelease, "2", "lock:web/a", signalPrefix+"web/a")
 	operator.expect("-NOPERM", "LPUSH", signalPrefix+"db/a", "1")
+}
+
+// The end of a lock delay is not a release, so no event announces it.
+func TestBLPOPReturnsForEachSignalAndAtTheEndOfALockDelay(t *testing.T) {
+	withServer(t, func(t *testing.T, s *testServer) {
+		const list = signalPrefix + "a"
+		delayed := &command.Acquire{Name: "lock:a", Key: service.NewKey(), Ttl: int64(time.Second), LockDelay: int64(9 * time.Second)}
+		s.apply(command.FromAcquire(delayed), locktable.Granted)
+		c, start := s.connect(), time.Now()
+		c.expect(":2", "LPUSH", list, "1", "1")
+
+		c.expect("["+list, "BLPOP", list, "1")
+		c.expect("["+list, "BLPOP", list, "1")
+		c.expect("*-1", "BLPOP", list, "2")
+		c.expect("["+list, "BLPOP", list, "60")
+
+		if waited := time.Since(start).Round(time.Second); waited != 10*time.Second {
+			t.Errorf("the last BLPOP returned after %v, want 10s", waited)
+		}
+		time.Sleep(maxReserved) // lets the reservation end
+	})
 }

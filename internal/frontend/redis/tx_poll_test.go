@@ -102,3 +102,20 @@ func TestClientThatWaitsForAMessageGetsATurn(t *testing.T) {
 		})
 	}
 }
+
+// While the client waits for "a", the condition of its script changes, and it sets another key.
+func TestReservationThatTheCommandDoesNotUseIsRevoked(t *testing.T) {
+	withServer(t, func(_ *testing.T, s *testServer) {
+		const script = "if redis.call('exists', 'moved') == 1 then return redis.call('set', 'b', 1) end return redis.call('set', 'a', 1, 'NX')"
+		c, key := s.connect(), s.holdNatively("a", 0)
+		c.send([]string{"EVAL", script, "0"})
+		synctest.Wait()
+
+		s.hold("moved", "")
+		s.release("a", key)
+
+		c.expectReply("+OK")
+		c.expect("[$-1 1]", "MGET", "a", "b")
+		s.holdNatively("a", 0)
+	})
+}

@@ -1,10 +1,15 @@
 package redis
 
 import (
+	"context"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // FLUSHDB makes a commit sequential. In this database, it deletes nothing.
@@ -58,4 +63,32 @@ func TestSequentialCommitReportsAnUnknownOutcome(t *testing.T) {
 	s.loseOutcomes.Store(true)
 
 	s.connect().expect(unknownOutcome, "FLUSHALL")
+}
+
+// slowRelease is a backend on which the release of one lock times out without taking effect.
+type slowRelease struct {
+	*testServer
+	lock string
+}
+
+func (b slowRelease) Propose(ctx context.Context, c *command.Command) (locktable.Outcome, error) {
+	if c.GetRelease().GetName() == b.lock {
+		time.Sleep(quorumTimeout)
+		return locktable.Outcome{}, node.ErrUnknown
+	}
+	return b.testServer.Propose(ctx, c)
+}
+
+// The release of "a" finds its lease gone, which is harmless, before that of "b" fails.
+func TestConflictDoesNotHideTheFailureOfASequentialCommit(t *testing.T) {
+	withServer(t, func(_ *testing.T, s *testServer) {
+		key := s.hold("a", "")
+		s.hold("b", "")
+		s.svc = service.New(slowRelease{s, "b"}, func() {})
+		c := s.connect()
+		c.expect(":1", "EXISTS", "a") // loads the settings, so that the next read is the transaction's
+		s.afterRead = sync.OnceFunc(func() { s.release("a", key) })
+
+		c.expectMulti(unknownOutcome, "GET a", "FLUSHALL")
+	})
 }
