@@ -2,6 +2,7 @@ package lua
 
 import (
 	"math"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -45,9 +46,40 @@ func TestSemantics(t *testing.T) {
 		`local a = 1 local function f() a = a + 1 return 0 end return (a + f()) .. (a .. f())`:                          "220",
 		`local a = 1 local function f() a = 2 return 0 end return (function() return a + f() end)()`:                    "1",
 		`local n, t = 1, {} local function f() n = n + 1 return 'x' end t[n] = f() return next(t) .. next({[n] = f()})`: "23",
+
+		// A wrong branch here would make a script write what it should not.
+		`local a = 1 do local a = 2 end return a`:                                                          "1",
+		`local n = 0 while n < 5 do n = n + 1 local function f() end break end return n`:                   "1",
+		`local n = 0 repeat n = n + 1 break until n > 5 return n`:                                          "1",
+		`for i = 1, 5 do if i == 2 then return i end end`:                                                  "2",
+		`local s = '' for i = 3, 1, -1 do s = s .. i end return s`:                                         "321",
+		`return tostring(2 <= 1) .. tostring('a' < 'b') .. tostring('a' <= 'a') .. tostring('b' <= 'a')`:   "falsetruetruefalse",
+		`return assert(#'abc') .. math.max(1, 3, 2) .. math.min(2, 1) .. math.floor(2.5)`:                  "3312",
+		`return ('aB'):upper() .. ('aB'):lower() .. ('a.b'):find('.', 1, true) .. ('%.1s%%'):format('xy')`: "ABab2x%",
+		`local t = {1, 2, 3} table.remove(t, 1) table.remove(t, 9) t[1.5] = 0 return table.concat(t)`:      "23",
+		`return tonumber('ff', 16) .. tostring(tonumber('2', 2)) .. select(-1, 'a', 'b')`:                  "255nilb",
+		`return select(2, xpcall(error, function() return 'handled' end))`:                                 "handled",
+		`local function f() return 1, 2 end return #{f(), f()}`:                                            "3",
+		`local t = {1, 3} table.insert(t, 2, 2) return table.concat(t) .. string.char(65)`:                 "123A",
+		`return tostring('a' < 'a') .. math.min(1, 2) .. -1 / 0`:                                           "false1-inf",
 	} {
 		if got := run(script); got != want {
 			t.Errorf("%s\n  got  %q\n  want %q", script, got, want)
+		}
+	}
+}
+
+// These are errors in Redis too. A script must neither continue after one, nor panic.
+func TestErrorsCanBeCaught(t *testing.T) {
+	for _, script := range []string{
+		`return #1`, `return (nil).x`, `return {} + 1`, `return 1 < 'a'`, `local t = {} t[0 / 0] = 1`, `assert(false)`,
+		`tonumber('1', 37)`, `next({}, 'x')`, `string.len({})`, `string.char(256)`, `table.concat({{}})`, `table.insert({})`,
+		`unpack({}, 1, 9000)`, `('x'):rep(9000):byte(1, -1)`,
+		`local t = {} setmetatable(t, {__index = t}) return t.x`,
+		`local t = {} setmetatable(t, {__newindex = t}) t.x = 1`,
+	} {
+		if got := run("return pcall(function() " + script + " end)"); got != "false" {
+			t.Errorf("%s: pcall returned %s, want false", script, got)
 		}
 	}
 }
@@ -71,6 +103,12 @@ func TestAbortsCannotBeCaught(t *testing.T) {
 		`table.foreach({}, type)`:                    "table.foreach is not supported",
 		`getmetatable('')`:                           "metatable of strings is not supported",
 		`return #{1, nil, 3}`:                        "undefined in Lua",
+		`local t = {1, 2, 3} t[2] = nil return #t`:   "undefined in Lua",
+		`string.rep('x', -3e9)`:                      "only 32-bit integers",
+
+		// These stop at the limit, and so never see the invalid last value.
+		`local s = ('x'):rep(4e4) table.concat({s, s, {}})`:          tooLong,
+		`local s = ('x'):rep(4e4) string.format('%s%s%d', s, s, {})`: tooLong,
 
 		`local s, t = ('x'):rep(6e4), {} for i = 1, 2000 do t[i] = s .. i end`:                     tooSlow,
 		`local s, t = ('x'):rep(6e4), {} for i = 1, 2000 do _, t[i] = pcall(assert, false, s) end`: tooSlow,
@@ -82,12 +120,74 @@ func TestAbortsCannotBeCaught(t *testing.T) {
 	}
 }
 
+// The limit bounds time and memory only if an operation costs more the more work it does.
+func TestLargeOperationsCostManySteps(t *testing.T) {
+	const budget, size = 1000, 2000
+	locals := "local a" + strings.Repeat(", a", 200)
+	loop := func(body string) string { return "for i = 1, 50 do " + body + " end" }
+	exceedsBudget := func(script string) bool {
+		p, _, err := Compile(script)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		emptied := &Table{}
+		for i := range size {
+			emptied.put(float64(-i), true)
+			emptied.put(float64(-i), nil)
+		}
+		s := &State{steps: budget, globals: map[string]Value{
+			"text":    strings.Repeat("1", size),
+			"list":    NewList(slices.Repeat([]Value{""}, size)),
+			"emptied": emptied,
+		}}
+		_ = s.protect(func() { p.main.call(s, nil, nil) })
+		return s.steps < 0
+	}
+	if exceedsBudget(locals + " " + loop("a = text:sub(1, 1) .. #list")) {
+		t.Fatal("small operations exceed the budget too")
+	}
+
+	for _, script := range []string{
+		loop(strings.Repeat("do end ", 100)),
+		loop("x = " + strings.Repeat("not ", 100) + "1"),
+		loop("x = 1" + strings.Repeat(" + 1", 100)),
+		loop("x = nil" + strings.Repeat(" or nil", 100)),
+		loop("x = 1" + strings.Repeat(", 1", 200)),
+		loop("x" + strings.Repeat(", x", 100) + " = 1"),
+		loop(locals),
+		locals + " " + loop("x = function() end"),
+		"local function f() if false then " + locals + " end end " + loop("f()"),
+		loop("x = text == text"),
+		loop("x = list[text]"),
+		loop("list[text] = 1"),
+		loop("x = text + 0"),
+		loop("tonumber(text, 2)"),
+		loop("text:upper()"),
+		loop("text:find('x')"),
+		loop("text:find(text)"),
+		loop("string.format('%s', text)"),
+		loop("string.format('" + strings.Repeat("%%", 100) + "')"),
+		loop("unpack(list)"),
+		loop("table.concat(list)"),
+		loop("table.remove(list, 1)"),
+		loop("table.maxn(emptied)"),
+		loop("next(emptied)"),
+	} {
+		if !exceedsBudget(script) {
+			t.Errorf("%.80s: it took fewer than %d steps", script, budget)
+		}
+	}
+}
+
 func TestCompileRejects(t *testing.T) {
 	for script, want := range map[string]string{
 		`break`:                            "no loop to break",
 		`::a:: goto a`:                     "neither goto nor labels",
 		`return 1e`:                        "",
 		`return function() return ... end`: "outside a vararg function",
+		`while true do end break`:          "no loop to break",
+		`while true do local function f() break end end`: "no loop to break",
 
 		"return 1" + strings.Repeat("+1", 10_000):   "nested more than",
 		"type" + strings.Repeat("()", 10_000):       "nested more than",
