@@ -3,6 +3,7 @@ package mysql
 import (
 	"encoding/binary"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -77,11 +78,111 @@ func TestOnlyTheHolderReleasesALockAndHasItsFencingToken(t *testing.T) {
 	})
 }
 
-func TestMalformedLoginEndsTheConnection(t *testing.T) {
-	fixedPart := func(flags uint32) []byte {
-		return slices.Concat(binary.LittleEndian.AppendUint32(nil, flags), []byte{0, 0, 0, 1, utf8mb4}, make([]byte, 23))
-	}
+// A driver would wait for ever for a missing response, and take an extra one for that of its next request.
+func TestCommandGetsOneResponse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ok, eof = "\x00", "\xfe"
+		h := newFixture(t, "ann", utf8mb4)
 
+		for _, test := range []struct {
+			request []byte
+			want    string // the start of the response
+		}{
+			{[]byte{comPing}, ok},
+			{[]byte{comInitDB, 'a'}, ok},
+			{[]byte{comStatistics}, "DoubleDutch"},
+			{[]byte{comSetOption, 0, 0}, eof},
+			{[]byte{comKill, 0, 0, 0, 0}, errorPacket(1094)},
+		} {
+			h.send(0, test.request)
+			if got := string(h.packet()); !strings.HasPrefix(got, test.want) {
+				t.Errorf("%q: got %q, want %q", test.request, got, test.want)
+			}
+			h.expect("SELECT 7", "7")
+		}
+
+		id := h.client().id
+		other := h.dial()
+		other.logIn("bob", utf8mb4)
+		other.send(0, binary.LittleEndian.AppendUint32([]byte{comKill}, id))
+		if got := string(other.packet()); !strings.HasPrefix(got, ok) {
+			t.Errorf("COM_PROCESS_KILL: got %q, want OK", got)
+		}
+	})
+}
+
+// Applications prefix their lock names with DATABASE().
+func TestDatabaseIsTheLastOneSelected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newFixture(t, "ann", utf8mb4).dial()
+		h.packet() // the greeting
+		h.send(1, append(fixedPart(canProtocol41|canConnectWithDB), "ann\x00\x00first\x00"...))
+		h.packet()
+		h.expect("SELECT DATABASE()", "first")
+
+		for _, step := range []struct {
+			command       byte
+			payload, want string
+		}{
+			{comInitDB, "second", "second"},
+			{comQuery, "USE third", "third"},
+			{comResetAll, "", "third"},
+			{comChangeUser, "bob\x00\x00fourth\x00", "fourth"},
+		} {
+			h.send(0, append([]byte{step.command}, step.payload...))
+			h.packet()
+			h.expect("SELECT DATABASE()", step.want)
+		}
+	})
+}
+
+// Drivers drop the connection, and with it its locks, if a packet is out of sequence.
+func TestEmptyResultIsSentInSequence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newFixture(t, "ann", utf8mb4)
+		h.send(0, append([]byte{comQuery}, "SHOW TABLES"...))
+
+		for i, name := range []string{"the number of columns", "the column", "its EOF", "the EOF of the rows"} {
+			var header [4]byte
+			_, err := io.ReadFull(h.conn, header[:])
+			if err == nil {
+				_, err = io.CopyN(io.Discard, h.conn, int64(header[0]))
+			}
+			if err != nil || int(header[3]) != i+1 {
+				t.Fatalf("%s: got the sequence number %d and error %v, want %d", name, header[3], err, i+1)
+			}
+		}
+	})
+}
+
+func TestChangeOfUserSetsTheOwnerAndTheCharacterSet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const noPassword, noDatabase = 0, 0
+		h := newFixture(t, "ann", utf8mb4)
+
+		h.send(0, []byte{comChangeUser, 'b', 0, noPassword, noDatabase, latin1Swedish, 0})
+		h.packet()
+
+		h.expect("SELECT CONCAT(CURRENT_USER(), '\xfc\x80')", "b@%\xfc\x80")
+	})
+}
+
+// Drivers choose by this flag how to escape the lock name that they put into a statement.
+func TestStatusSaysWhetherBackslashesEscape(t *testing.T) {
+	for mode, want := range map[string]uint16{"NO_BACKSLASH_ESCAPES": statusBackslash, "ANSI": 0} {
+		c := newClient()
+		if _, err := c.evaluate("SET sql_mode = " + mode); err != nil || c.status()&statusBackslash != want {
+			t.Errorf("%s: got status %#x, error %v", mode, c.status(), err)
+		}
+	}
+}
+
+// fixedPart returns the start of a client's response to the greeting.
+func fixedPart(flags uint32) []byte {
+	return slices.Concat(binary.LittleEndian.AppendUint32(nil, flags), []byte{0, 0, 0, 1, utf8mb4}, make([]byte, 23))
+}
+
+func TestMalformedLoginEndsTheConnection(t *testing.T) {
 	for name, test := range map[string]struct {
 		response []byte
 		want     string // the start of the server's last packet, if it sends one

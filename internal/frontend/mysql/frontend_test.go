@@ -323,6 +323,12 @@ func TestUserInLatin1(t *testing.T) {
 	}
 }
 
+// Invalid UTF-8 in an owner could not be written to the log.
+func TestUserWithInvalidBytesCanLock(t *testing.T) {
+	h := newFixture(t, "J\xf6rg", utf8mb4)
+	h.expect("SELECT CONCAT(CURRENT_USER(), GET_LOCK('a', 0))", "J?rg@%1")
+}
+
 // Naive backtracking would take exponential time in the number of % wildcards.
 func TestLikeAvoidsExponentialBacktracking(t *testing.T) {
 	found := make(chan bool)

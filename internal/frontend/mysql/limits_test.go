@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -47,6 +48,38 @@ func TestResultIsBounded(t *testing.T) {
 		t.Errorf("got a row of %d bytes, want all %d values", len(row), fit)
 	}
 	h.skipToEOF()
+}
+
+func TestStringsAndVariablesAreBounded(t *testing.T) {
+	c := newClient()
+	c.variables["a"] = textValue(strings.Repeat("x", maxText))
+	expectError := func(statement string, want uint16) {
+		t.Helper()
+		if _, err := c.evaluate(statement); err == nil || asSQLError(err).number != want {
+			t.Errorf("%.40s: got %v, want error %d", statement, err, want)
+		}
+	}
+
+	expectError("DO CONCAT(@a, 'x')", 1301)
+	expectError("SET @a = 'x"+c.variables["a"].s+"'", 1105)
+
+	for i := 1; i < maxVariables; i++ {
+		c.variables[strconv.Itoa(i)] = intValue(1)
+	}
+	expectError("SET @another = 1", 1105)
+	if _, err := c.evaluate("SET @a = 1"); err != nil {
+		t.Errorf("setting an existing variable: %v", err)
+	}
+}
+
+func TestNumberOfPreparedStatementsIsBounded(t *testing.T) {
+	c := newClient()
+	c.prepared = map[uint32]*prepared{}
+	for i := range maxPrepared + 1 {
+		if err := c.prepare("DO 1"); (err == nil) != (i < maxPrepared) {
+			t.Fatalf("statement %d: got error %v", i+1, err)
+		}
+	}
 }
 
 func TestOpenCursorsCountTowardsTheBound(t *testing.T) {

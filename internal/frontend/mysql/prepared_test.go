@@ -3,7 +3,9 @@ package mysql
 import (
 	"encoding/binary"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
 )
 
 // execute runs the connection's first prepared statement, which selects one value, and returns its
@@ -61,4 +63,55 @@ func TestPreparedStatementLocksTheNameInItsParameters(t *testing.T) {
 	}
 	h.expect("SELECT CONCAT(IS_FREE_LOCK('a'), IS_FREE_LOCK('b'), IS_FREE_LOCK('x'))", "001")
 	h.expect("SELECT GET_LOCK(?, 0)", "error 1064")
+}
+
+// A row in the binary protocol has no separators, so one wrong value also shifts the following ones.
+func TestCursorReturnsItsRowInTheBinaryProtocol(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const (
+			withCursor  = 1
+			firstIsNull = "\x00\x04" // the bitmap starts at its third bit
+			one         = "\x01\x00\x00\x00\x00\x00\x00\x00"
+		)
+		h := newFixture(t, "ann", utf8mb4)
+		h.send(0, append([]byte{comPrepare}, "SELECT IS_USED_LOCK('a'), CAST(1 AS UNSIGNED), IFNULL(GET_LOCK('a', 0), ?)"...))
+		h.packet() // the statement's ID
+		if got := string(h.packet()); !strings.HasPrefix(got, "\x03def") {
+			t.Fatalf("got %q, want the definition of the parameter", got)
+		}
+		h.skipToEOF()
+		h.skipToEOF() // the columns
+		h.send(0, []byte{comExecute, 1, 0, 0, 0, withCursor, 1, 0, 0, 0, 0, 1, typeTiny, 0, 0})
+		h.skipToEOF()
+
+		h.send(0, []byte{comFetch, 1, 0, 0, 0, 2, 0, 0, 0})
+
+		if got, want := string(h.packet()), firstIsNull+one+one; got != want {
+			t.Fatalf("got the row %q, want %q", got, want)
+		}
+		if eof := h.packet(); eof[3]&statusLastRow == 0 {
+			t.Errorf("got %q, want the flag for the last row", eof)
+		}
+	})
+}
+
+func TestMisusedPreparedStatementIsAnError(t *testing.T) {
+	c := newClient()
+	c.prepared = map[uint32]*prepared{}
+	if err := c.prepare("DO ?" + strings.Repeat(", ?", 99)); err != nil {
+		t.Fatal(err)
+	}
+
+	for name, test := range map[string]struct {
+		request []byte
+		want    uint16
+	}{
+		"a fetch without a cursor":    {[]byte{comFetch, 1, 0, 0, 0, 1, 0, 0, 0}, 1421},
+		"a fetch without a statement": {[]byte{comFetch, 2, 0, 0, 0, 1, 0, 0, 0}, 1421},
+		"a short bitmap of NULLs":     {[]byte{comExecute, 1, 0, 0, 0, 0, 1, 0, 0, 0, 0}, 1835},
+	} {
+		if err := c.dispatch(test.request[0], test.request[1:]); err == nil || asSQLError(err).number != test.want {
+			t.Errorf("%s: got %v, want error %d", name, err, test.want)
+		}
+	}
 }
