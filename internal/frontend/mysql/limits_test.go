@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -96,5 +97,28 @@ func TestOpenCursorsCountTowardsTheBound(t *testing.T) {
 			h.skipToEOF()
 		}
 		h.expect("SELECT 'x'", "x")
+	}
+}
+
+// In quadratic time, each of these would allocate over 100 MiB.
+func TestLongLiteralsTakeLinearMemory(t *testing.T) {
+	const maxBytes = 50 << 20
+	for _, test := range []struct{ expression, want string }{
+		{strings.Repeat("'0123456789' ", 5000), "=" + strings.Repeat("0123456789", 5000)},
+	} {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		got, err := evaluate("SELECT " + test.expression)
+		runtime.ReadMemStats(&after)
+
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, test.want) {
+			t.Errorf("%.30s: got %.60q, want %.60q", test.expression, got, test.want)
+		}
+		if allocated := after.TotalAlloc - before.TotalAlloc; allocated > maxBytes {
+			t.Errorf("%.30s: allocated %d bytes, want at most %d", test.expression, allocated, maxBytes)
+		}
 	}
 }
