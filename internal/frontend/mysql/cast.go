@@ -132,7 +132,8 @@ func rounded(v value) (*big.Int, error) {
 	return scaleDown(n, scale), nil
 }
 
-// firstDigits returns the integer at the start of s, or 0.
+// firstDigits returns the integer at the start of s, or 0. It reads at most maxDigits significant
+// digits, which are already out of every integer type's range, because converting takes quadratic time.
 func firstDigits(s string) *big.Int {
 	s = strings.TrimLeft(s, " \t\r\n")
 	digits := strings.TrimLeft(s, "+-")
@@ -140,12 +141,13 @@ func firstDigits(s string) *big.Int {
 		return new(big.Int)
 	}
 
+	digits = strings.TrimLeft(digits, "0")
 	end := strings.IndexFunc(digits, func(r rune) bool { return r < '0' || r > '9' })
 	if end < 0 {
 		end = len(digits)
 	}
 
-	n, _ := new(big.Int).SetString("0"+digits[:end], 10)
+	n, _ := new(big.Int).SetString("0"+digits[:min(end, maxDigits)], 10)
 	if strings.HasPrefix(s, "-") {
 		n.Neg(n)
 	}

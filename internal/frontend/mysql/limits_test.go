@@ -105,6 +105,8 @@ func TestLongLiteralsTakeLinearMemory(t *testing.T) {
 	const maxBytes = 50 << 20
 	for _, test := range []struct{ expression, want string }{
 		{strings.Repeat("'0123456789' ", 5000), "=" + strings.Repeat("0123456789", 5000)},
+		{strings.Repeat("9", 250_000), "DECIMAL value is out of range"},
+		{"CAST('" + strings.Repeat("9", 250_000) + "' AS UNSIGNED)", "UNSIGNED value is out of range"},
 	} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)

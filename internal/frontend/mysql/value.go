@@ -196,13 +196,15 @@ func (v value) exact() (n *big.Int, scale int, ok bool) {
 	return nil, 0, false
 }
 
+var errDecimalRange = newError(1690, "22003",
+	"DECIMAL value is out of range: the limit is %d digits, of which %d may follow the decimal point.",
+	maxDigits, maxScale)
+
 // decimalValue returns n / 10^scale as a decimal.
 func decimalValue(n *big.Int, scale int) (value, error) {
 	digits := new(big.Int).Abs(n).String()
 	if len(digits) > maxDigits || scale > maxScale {
-		return value{}, newError(1690, "22003",
-			"DECIMAL value is out of range: the limit is %d digits, of which %d may follow the decimal point.",
-			maxDigits, maxScale)
+		return value{}, errDecimalRange
 	}
 
 	if missing := scale + 1 - len(digits); missing > 0 {
@@ -230,7 +232,11 @@ func parseNumber(s string) (v value, ok bool, err error) {
 		return floatValue(f), err == nil, nil
 	}
 
-	n, ok := new(big.Int).SetString(match[1]+match[2], 10)
+	digits := match[1] + match[2]
+	if len(strings.TrimLeft(digits, "0")) > maxDigits { // converting them would take quadratic time
+		return v, true, errDecimalRange
+	}
+	n, ok := new(big.Int).SetString(digits, 10)
 	if !ok {
 		return v, false, nil
 	}
