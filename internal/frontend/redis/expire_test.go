@@ -2,6 +2,7 @@ package redis
 
 import (
 	"log/slog"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -28,12 +29,14 @@ func TestTTLAboveTheMaximumIsLoggedOnceAMinute(t *testing.T) {
 func TestKeyHasTheTTLThatItsLastCommandGaveIt(t *testing.T) {
 	withServer(t, func(_ *testing.T, s *testServer) {
 		c := s.connect()
+		inTwoMinutes := strconv.FormatInt(time.Now().Add(2*time.Minute).Unix(), 10)
 		for _, step := range []struct{ commands, ttl string }{
 			{"SET a x EX 60", ":60"},
 			{"SET a y KEEPTTL", ":60"},
 			{"EXPIRE a 90 GT", ":90"},
 			{"EXPIRE a 30 LT", ":30"},
 			{"EXPIRE a 40 XX", ":40"},
+			{"EXPIREAT a " + inTwoMinutes, ":120"},
 			{"PERSIST a", ":-1"},
 			{"EXPIRE a 50 LT", ":50"},
 			{"DEL a", ":-2"},

@@ -119,3 +119,19 @@ func TestReservationThatTheCommandDoesNotUseIsRevoked(t *testing.T) {
 		s.holdNatively("a", 0)
 	})
 }
+
+func TestScriptThatHasWaitedReturnsItsFencingToken(t *testing.T) {
+	const lock = `if not redis.call('set', KEYS[1], 'me', 'NX', 'PX', 30000) then return 0 end
+		return redis.call('lock.token', KEYS[1], 'me')`
+	withServer(t, func(t *testing.T, s *testServer) {
+		key, c := s.holdNatively("a", time.Minute), s.connect()
+		c.send([]string{"EVAL", lock, "1", "a"})
+		synctest.Wait()
+
+		s.release("a", key)
+
+		if got := c.reply(); got != ":2" {
+			t.Errorf("got %s, want the second fencing token", got)
+		}
+	})
+}
