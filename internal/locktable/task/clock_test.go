@@ -154,14 +154,16 @@ func TestReservedClaimForAFutureTimeLosesItsWindow(t *testing.T) {
 
 func TestPauseAppliesAgainOnlyIfTheWrongClockHadEndedIt(t *testing.T) {
 	for name, row := range map[string]struct {
-		act  func(*story)
-		want time.Duration
+		version uint32
+		act     func(*story)
+		want    time.Duration
 	}{
-		"the clock ended it":      {func(*story) {}, nothing},
-		"an operator replaced it": {func(s *story) { s.pause(time.Minute, "") }, time.Hour},
+		"the clock ended it":      {command.Version, func(*story) {}, nothing},
+		"an operator replaced it": {command.Version, func(s *story) { s.pause(time.Minute, "") }, time.Hour},
+		"version 11":              {11, func(*story) {}, time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, j := newStory(t, command.Version), job{cron: hourly}
+			s, j := newStory(t, row.version), job{cron: hourly}
 			s.call(j, success, 0)
 			s.pause(90*time.Minute, "")
 			s.elapsed = time.Minute

@@ -1,6 +1,7 @@
 package task_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -84,6 +85,25 @@ func TestUpgradeDropsRunsInTheFuture(t *testing.T) {
 	s.upgrade()
 	s.elapsed = day
 	s.call(j, success, day)
+}
+
+// An upgrade keeps a future run that is not the current one, so a version without early runs can have
+// one too. Its success must then cover the times before it, as it did in that version's release (S14).
+func TestSuccessOfAFutureRunCoversEarlierTimesOnlyBelowVersion12(t *testing.T) {
+	for version, wantOverdue := range map[uint32]bool{11: false, 12: true} {
+		t.Run(fmt.Sprint("version ", version), func(t *testing.T) {
+			s := newStory(t, 6)
+			var token uint64
+			s.whileAhead(day, func() { token = s.call(job{cron: nightly}, failure, day) })
+			s.call(job{cron: hourly}, success, 0)
+			s.require(command.FromRaise(&command.Raise{Version: version}), locktable.Done)
+
+			s.settle(done, token, locktable.Done)
+
+			s.advanceTo(3 * time.Hour)
+			s.wantOverdue(wantOverdue)
+		})
+	}
 }
 
 func TestUpgradeStopsCountingASkipAsAnAttempt(t *testing.T) {
