@@ -175,6 +175,45 @@ func TestPauseAppliesAgainOnlyIfTheWrongClockHadEndedIt(t *testing.T) {
 	}
 }
 
+func TestStepBackKeepsTheEndOfAPauseThatStillApplies(t *testing.T) {
+	for _, version := range []uint32{11, command.Version} {
+		s := newStory(t, version)
+		s.call(job{cron: hourly}, success, 0)
+		s.pause(day, "")
+		s.whileAhead(2*time.Hour, func() {})
+
+		equal(s, "the end of the pause", s.report().PausedUntil(), at(day))
+	}
+}
+
+func TestStepBackDoesNotReviveAPauseThatAnotherHasFollowed(t *testing.T) {
+	s := newStory(t, command.Version)
+	s.call(job{cron: hourly}, success, 0)
+	s.pause(90*time.Minute, "")
+	s.whileAhead(2*time.Hour, func() { s.pause(time.Minute, "") })
+
+	equal(s, "the end of the first pause", s.report().Pauses[0].Until, at(0))
+}
+
+func TestStepBackKeepsARequestThatAPauseHasWithdrawnInTheHistory(t *testing.T) {
+	for name, request := range map[string]func(*story){
+		"a retry":   func(s *story) { s.settle(retry, 0, locktable.Done) },
+		"a trigger": (*story).trigger,
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newStory(t, command.Version)
+			s.call(job{cron: nightly}, success, 0)
+			s.elapsed = 23 * time.Hour
+			s.whileAhead(2*time.Hour, func() {
+				request(s)
+				s.pause(0, "")
+			})
+
+			equal(s, "the number of runs in the history", len(s.report().Runs()), 2)
+		})
+	}
+}
+
 func TestStepBackDoesNotUndoAResume(t *testing.T) {
 	s, j := newStory(t, command.Version), job{cron: hourly}
 	s.call(j, success, 0)

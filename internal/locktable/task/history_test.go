@@ -70,6 +70,27 @@ func TestSuccessKeepsTheLastErrorOfItsRun(t *testing.T) {
 	}
 }
 
+// Version 12 records no stops, so to it such a text is a claimant's error like any other (S14).
+func TestErrorThatReadsLikeAStopIsKeptAtVersion12(t *testing.T) {
+	s, j := newStory(t, 12), job{cron: nightly}
+	s.fail(s.begin(j), "first")
+	s.fail(s.begin(j), stopped)
+	s.call(j, success, 0)
+	equal(s, "the earlier error", s.entry(0).EarlierError, stopped)
+}
+
+func TestHistoryShowsAVerdictAtVersion6(t *testing.T) {
+	for verdict, want := range map[command.TaskVerdict]task.Outcome{done: task.RunSucceeded, retry: task.RunOpen} {
+		s := newStory(t, 6)
+		token := s.call(job{cron: nightly, maxAttempts: 1}, failure, 0)
+		s.settle(verdict, token, locktable.Done)
+
+		entry := s.report().Runs()[0]
+		equal(s, "the outcome", entry.Outcome, want)
+		equal(s, "the number of attempts", entry.Attempts, 1)
+	}
+}
+
 func TestLastErrorIsOfTheCurrentRunAndInFull(t *testing.T) {
 	s, j := newStory(t, command.Version), job{cron: nightly}
 	s.attemptWith(j, lost)
@@ -96,6 +117,11 @@ func TestOutputIsThatOfTheLatestAttempt(t *testing.T) {
 	equal(s, "the output after a claim that did no work", s.report().Output, "no space left")
 	s.attemptWith(j, lost)
 	equal(s, "the output after a lost attempt", s.report().Output, "")
+
+	report.Key = s.begin(j).key
+	s.require(command.FromFinishTask(report), locktable.Finished)
+	s.call(j, success, 0)
+	equal(s, "the output after a success", s.report().Output, "")
 }
 
 func TestOnlyASuccessOfAScheduledRunCanReportASkip(t *testing.T) {

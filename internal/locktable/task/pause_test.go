@@ -120,3 +120,14 @@ func TestClockResetDoesNotGiveAPauseAnEnd(t *testing.T) {
 	s.stepClock(-10 * day)
 	s.wantFindings(diagnostics.TaskPaused)
 }
+
+func TestPauseHoldsBackARunWithoutAScheduledTimeOnlyUntilItEnds(t *testing.T) {
+	s := newStory(t, command.Version)
+	s.fail(s.begin(job{}), failure)
+	s.cannotStart(job{cron: nightly}) // gives the task a schedule, but no other run
+	s.pause(time.Hour, "")
+
+	s.reject(job{})
+	s.elapsed = time.Hour
+	s.begin(job{})
+}
