@@ -84,6 +84,24 @@ func TestEndSessionsWorksInBoundedBatches(t *testing.T) {
 	}
 }
 
+// The steps decide where a batch ends, so every release must count them alike (S14).
+func TestEndSessionsCountsAStepForEachClaimOfASetOrSession(t *testing.T) {
+	table := newTable(testSettings())
+	open := &command.OpenSession{Id: pad("s"), Ttl: int64(time.Minute), Owner: Verified("ci", "")}
+	table.Apply(0, []*command.Command{command.FromOpenSession(open)})
+	apply(t, table, "acquire k set=a,b session=s")
+
+	for pass, want := range map[int]int{
+		passLeases:         6, // two locks, their holders, and the members of the set
+		passSharedSessions: 3, // the session and its claims
+	} {
+		sweep := sessionSweep{Table: table, cmd: &command.EndSessions{AccessToken: "ci"}}
+		if sweep.runPass(pass, ""); sweep.steps != want {
+			t.Errorf("pass %d took %d steps, want %d", pass, sweep.steps, want)
+		}
+	}
+}
+
 // Below level 12, a batch returns the ID of its last session, and has skipped all private leases.
 func TestEndSessionsStartsAgainAfterTheVersionHasRisen(t *testing.T) {
 	table := New(benchSettings())

@@ -214,3 +214,10 @@ func TestSettingsOfVersion2(t *testing.T) {
 		t.Errorf("the defaults are %v", got)
 	}
 }
+
+func TestEarlierStartOfALeaseTakesPrecedenceOverALongerWait(t *testing.T) {
+	earlier, later := &leaseStart{since: 1}, &leaseStart{since: 2, waited: 1}
+	if !earlier.before(later) || later.before(earlier) {
+		t.Errorf("%+v does not take precedence over %+v", earlier, later)
+	}
+}
