@@ -35,6 +35,9 @@ var otherRequests = []string{
 	"HEAD /a HTTP/1.1\r\nHost: a\r\n\r\n",
 	"OPTIONS * HTTP/1.1\r\nHost: a\r\n\r\n",
 	"GET  /a HTTP/1.1\r\nHost: a\r\n\r\n",
+	"GET  HTTP/1.1\r\nHost: a\r\n\r\n",
+	"GET \n",
+	"GET_/a HTTP/1.1\r\nHost: a\r\n\r\n",
 	"GET /a HTTP/1.0\r\nHost: a\r\n\r\n",
 	"GET /a HTTP/1.1 \r\nHost: a\r\n\r\n",
 	"GET /a\r\nHost: a\r\n\r\n",
@@ -70,6 +73,7 @@ var otherRequests = []string{
 	"GET /a HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\ncontent-length: 1\r\n\r\na",
 	"GET /a HTTP/1.1\r\nHost: a\r\nContent-Length: -1\r\n\r\n",
 	"GET /a HTTP/1.1\r\nHost: a\r\nContent-Length: +1\r\n\r\na",
+	"GET /a HTTP/1.1\r\nHost: a\r\nContent-Length: a\r\n\r\n",
 	"GET /a HTTP/1.1\r\nHost: a\r\nContent-Length: 1, 1\r\n\r\na",
 	"GET /a HTTP/1.1\r\nHost: a\r\nContent-Length:\r\n\r\n",
 	"GET /a HTTP/1.1\r\nHost: a\r\nContent-Length: 99999999999999999999\r\n\r\n",
@@ -138,6 +142,7 @@ func TestHeaderCacheDoesNotLeak(t *testing.T) {
 		"GET /13 HTTP/1.1\r\n\r\n",
 		"GET /14 HTTP/1.1\r\n\r\n",
 		"GET /15 HTTP/1.1\r\nHost: b\r\n\r\n",
+		"GET /16 HTTP/1.1\r\nHost: a\r\nZ: 1\r\nY: 2\r\n\r\n",
 	}
 	for _, first := range requests {
 		for _, second := range requests {

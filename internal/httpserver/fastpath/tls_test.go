@@ -81,6 +81,62 @@ func TestFailedHandshakeGoesToNetHTTP(t *testing.T) {
 	}
 }
 
+func TestPanicInAHandshakeEndsOnlyItsConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ln := newPipes()
+		h := open(tls.NewListener(ln, &tls.Config{
+			GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { panic("no certificate") },
+		}))
+		defer h.close()
+
+		if err := tls.Client(ln.dial(), tls13).Handshake(); !errors.Is(err, io.EOF) {
+			t.Errorf("got %v, want the connection to be closed", err)
+		}
+	})
+}
+
+// withUnreadRequest returns the server's end of a connection on which a client sends acquireText.
+func withUnreadRequest(t *testing.T) *tlsConn {
+	t.Helper()
+	ln := newPipes()
+	go func() { _, _ = io.WriteString(tls.Client(ln.dial(), tls13), acquireText) }()
+	nc, err := withTLS(t, ln).Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	secure := nc.(*tls.Conn)
+	t.Cleanup(func() { _ = secure.NetConn().Close() })
+	return &tlsConn{Conn: secure}
+}
+
+func TestPeekingLosesNothingOfTheNextRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		conn := withUnreadRequest(t)
+		conn.peek()
+		conn.peek()
+
+		got := make([]byte, 4)
+		if _, err := io.ReadFull(conn, got); err != nil || string(got) != "GET " {
+			t.Errorf("the request starts with %q, %v", got, err)
+		}
+	})
+}
+
+// The socket can be reported as readable after the wait has ended. A read would then compete with
+// the connection's own for the next request.
+func TestNoReadAheadAfterTheWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ahead := &readAhead{conn: withUnreadRequest(t), closed: func() {}}
+		ahead.stop()
+		_ = ahead.conn.SetReadDeadline(time.Time{}) // as for the next request
+		ahead.read()
+
+		if got := ahead.conn.unread; len(got) > 0 {
+			t.Errorf("read %q of the next request", got)
+		}
+	})
+}
+
 func inTLSBubble(t *testing.T, f func(t *testing.T, h *testServer, ln *pipes)) {
 	synctest.Test(t, func(t *testing.T) {
 		ln := newPipes()
