@@ -156,3 +156,17 @@ func TestSkipOfANewJobIsLostInAFailover(t *testing.T) {
 		j.claimUnlessNew(nightly, firstAttempt)
 	})
 }
+
+func TestSkipOfANewJobLeavesTheSequenceNumberUnused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t).at("11-04 12:00")
+		j.srv.OK("POST", "/v1/sessions", `{"id":"`+key(1)+`"}`)
+		j.srv.UseBackend(&firstClaimHook{Backend: j.srv.Backend, before: func(node.Queued) error {
+			j.fail(nightly)
+			return nil
+		}})
+
+		fields := nightly + `,"session":"` + key(1) + `","key":"` + key(2) + `"`
+		j.claimUnlessNew(fields, "status=claimed attempt=2", "Idempotency-Key", "1")
+	})
+}

@@ -33,6 +33,7 @@ func TestRevisionsNeverGoBackwards(t *testing.T) {
 
 		wantFields(t, srv.OK("POST", "/v1/tasks/t", revisionBody(4, `,"wait":60`)), "status=outdated revision=5 result=<nil>")
 		wantFields(t, srv.OK("POST", "/v1/tasks/t", `{"revision":5}`), "status=done result=deployed")
+		wantFields(t, srv.OK("POST", "/v1/tasks/t", ""), "status=done result=deployed")
 		wantFields(t, srv.OK("POST", "/v1/tasks/t?revision=6", ""), "status=claimed revision=6 attempt=1")
 		wantFields(t, srv.OK("POST", "/v1/tasks/t", revisionBody(5, "")), "status=outdated revision=6")
 		wantFields(t, parts(t, srv.OK("GET", "/v1/tasks", ""), "tasks")[0], "status=running revision=6")

@@ -105,3 +105,85 @@ func TestUnknownRunCanBeSettledAfterTheNextRun(t *testing.T) {
 		wantFields(t, j.pastRun(1), "attempts=2 earlier_error=exit-code-3")
 	})
 }
+
+// A verdict for the wrong run cancels a run that is needed, or repeats one that was done by hand.
+func TestWhichRunTheVerdictDoneSettles(t *testing.T) {
+	const cannotStart = nightly + `,"cannot_start":"the lock is held"`
+
+	for name, test := range map[string]struct {
+		history func(*job)
+		wantDay string
+	}{
+		"no earlier run": {func(j *job) {
+			j.at("11-06 02:30").claim(cannotStart, "status=open")
+		}, "11-06"},
+		"the previous run succeeded": {func(j *job) {
+			j.at("11-05 02:30").succeed(nightly)
+			j.at("11-06 02:31")
+		}, "11-06"},
+		"the previous run was a skipped first run": {func(j *job) {
+			j.at("11-05 12:00").claim(cannotStart, skipped)
+			j.at("11-06 02:31")
+		}, "11-06"},
+		"a manual run succeeded": {func(j *job) {
+			j.at("11-05 02:30").succeed(nightly)
+			j.at("11-05 23:00").control("trigger", "").succeed(nightly)
+			j.at("11-06 02:31")
+		}, "11-06"},
+		"overdue, and the current run was skipped": {func(j *job) {
+			j.at("11-04 02:30").succeed(withinAnHour)
+			j.at("11-06 12:00").claim(withinAnHour, skipped)
+		}, "11-06"},
+		"overdue, and the current run can be retried": {func(j *job) {
+			j.at("11-04 02:30").succeed(nightly)
+			j.at("11-06 02:31").fail(nightly)
+		}, "11-05"},
+		"overdue, and the current run could not start": {func(j *job) {
+			j.at("11-04 02:30").succeed(nightly)
+			j.at("11-06 02:31").claim(cannotStart, "key=<nil>")
+		}, "11-05"},
+		"overdue, and the current run is running": {func(j *job) {
+			j.at("11-03 02:30").succeed(nightly)
+			j.at("11-06 02:31").claim(nightly, firstAttempt)
+		}, "11-05"},
+		"overdue, and the previous run failed": {func(j *job) {
+			j.at("11-02 02:30").succeed(nightly)
+			j.at("11-05 02:30").fail(nightly + `,"max_attempts":1`)
+			j.at("11-06 02:31")
+		}, "11-04"},
+		"overdue only for the current run": {func(j *job) {
+			j.at("11-05 02:30").succeed(nightly + `,"overdue_after":600`)
+			j.at("11-06 12:00")
+		}, "11-06"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				j := newJob(t)
+				test.history(j)
+				settled := j.srv.OK("POST", "/v1/tasks/t/settle", `{"verdict":"done"}`)
+				wantFields(t, settled, "scheduled=2126-"+test.wantDay+"T02:30:00.000Z")
+			})
+		})
+	}
+}
+
+func TestVerdictDoneAfterAnUnknownManualRunCancelsNoScheduledRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j, fields := newJob(t), nightly+`,"at_most_once":true`
+		j.at("11-04 02:30").succeed(fields)
+		j.at("11-04 23:00").control("trigger", "").claim(fields, "status=claimed manual=true")
+		j.srv.OK("POST", "/v1/tasks/t/fail", `{"key":"`+j.key+`","unknown":true}`)
+
+		j.at("11-05 02:31").srv.Problem(409, apierr.CodeTaskChanged, "POST", "/v1/tasks/t/settle", `{"verdict":"done"}`)
+		j.succeed(fields)
+	})
+}
+
+func TestVerdictDoneDoesNotHideAHungAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		j.at("11-04 02:30").claim(nightly, firstAttempt)
+		j.at("11-07 02:31").srv.Problem(409, apierr.CodeTaskChanged, "POST", "/v1/tasks/t/settle", `{"verdict":"done"}`)
+		j.wantOverdue("has been running")
+	})
+}
