@@ -31,7 +31,7 @@ func TestAcquireAndRelease(t *testing.T) {
 		srv.Want(200, "false", "GET", "/releaseLock/other/"+a.Body, "")
 		srv.Want(200, "released", "GET", "/releaseLock/my-lock/"+a.Body, "")
 		srv.Want(200, "false", "GET", "/releaseLock/my-lock/"+a.Body, "")
-		srv.Want(200, "*", "GET", "/getLock/my-lock/0.5?unknown=1", "")
+		srv.Want(200, "*", "GET", "/getLock/my-lock/0.5?unknown=1&tree=false&tree=0", "")
 	})
 }
 

@@ -110,6 +110,23 @@ func TestBackupErrors(t *testing.T) {
 	})
 }
 
+func TestBackupIsCompleteWhateverItsSize(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const chunk = 64 << 10
+		srv := servertest.Start(t)
+		backups := &fakeBackups{Backend: srv.Backend.Backend}
+		srv.Backend.Backend = backups
+
+		for _, size := range []int{chunk, chunk + 1} {
+			want := strings.Repeat("x", size)
+			backups.read = strings.NewReader(want)
+			if got, err := getUnvalidated(srv, backupPath); err != nil || got.Body != want {
+				t.Errorf("a backup of %d bytes is incomplete: %v", size, err)
+			}
+		}
+	})
+}
+
 // getUnvalidated bypasses the OpenAPI validation, which needs a complete response.
 func getUnvalidated(srv *servertest.Server, path string) (*servertest.Response, error) {
 	req, err := http.NewRequestWithContext(srv.T.Context(), http.MethodGet, srv.URL+path, http.NoBody)

@@ -103,7 +103,8 @@ func TestInvalidBodiesAreRejected(t *testing.T) {
 			srv.Problem(415, httpserver.CodeUnsupportedMedia, "POST", "/v1/locks/a", `{}`, "Content-Type", ct)
 		}
 		srv.OK("POST", "/v1/locks/a", `{}`, "Content-Type", "application/json; charset=UTF-8")
-		if n := len(srv.Backend.Acquires()); n != 1 {
+		srv.OK("POST", "/v1/locks/b", `{"\u0074tl":5}`, "Content-Type", "Application/JSON")
+		if n := len(srv.Backend.Acquires()); n != 2 {
 			t.Errorf("got %d acquires at the backend", n)
 		}
 	})

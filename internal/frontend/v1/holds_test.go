@@ -1,6 +1,7 @@
 package v1_test
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -53,5 +54,24 @@ func TestTaskPermissionIsEnoughForAWaiter(t *testing.T) {
 		if got := srv.OK("GET", "/v1/holds", "", append(team, "Lock-Key", staying)...); got["held"] != true {
 			t.Errorf("the remaining waiter got %v, want the task", got)
 		}
+	})
+}
+
+// The waiter is granted another lock of its pool between the look-up of its key and the release.
+func TestReleaseByKeyFreesALockThatAPoolHasJustGranted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		srv.Hold("a", 1, `"ttl":600`)
+		srv.Hold("b", 2, `"ttl":600`)
+		srv.Want(202, "*", "POST", "/v1/locks", `{"any":["a","b"],"key":"`+key(3)+`",`+shortPoll+`}`)
+		var overtaken atomic.Bool
+		srv.UseBackend(beforePropose{srv.Backend, func() {
+			if !overtaken.Swap(true) {
+				srv.OK("DELETE", "/v1/locks/b", "", "Lock-Key", key(2))
+			}
+		}})
+
+		srv.OK("DELETE", "/v1/holds", "", "Lock-Key", key(3))
+		wantFields(t, srv.OK("GET", "/v1/locks/b", ""), "held=false")
 	})
 }
