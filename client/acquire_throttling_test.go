@@ -255,6 +255,31 @@ func TestThrottlingEndsAHeldBackAcquireAtOnce(t *testing.T) {
 	}
 }
 
+// Each place that is never freed would hold back the client's acquires in every later overload.
+func TestAcquireFreesAPlaceThatItGetsAfterTheEndOfItsSession(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		c, suspend := b.suspendableClient()
+		b.injectAt("/v1/sessions", fault{response: sessionResponse(time.Minute)})
+		session, err := c.Open(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.window.NoteBusy()
+		free := b.fillWindow(c)
+		time.AfterFunc(time.Millisecond, func() {
+			suspend(time.Hour)
+			free()
+		})
+
+		_, err = session.Lock(t.Context(), "x")
+
+		wantErr(t, err, ErrLost)
+		if !c.window.TryEnter() || c.window.IsFull() {
+			t.Error("one of the window's two places is still taken")
+		}
+	})
+}
+
 func TestThrottlingSparesOtherRequests(t *testing.T) {
 	for name, send := range map[string]func(*fixture, *Client, *Lease){
 		"a release":    func(b *fixture, _ *Client, held *Lease) { _ = held.Unlock(b.t.Context()) },

@@ -382,3 +382,31 @@ func TestSuspendedWaiterGetsItsRetryTimeoutAgain(t *testing.T) {
 		})
 	}
 }
+
+func TestSuspendDoesNotExtendARequestThatIsNoWait(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		c, suspend := b.suspendableClient(WithRetryTimeout(time.Second))
+		b.injectAt("/", fault{blackHole: true})
+		time.AfterFunc(time.Millisecond, func() { suspend(time.Hour) })
+		start := time.Now()
+
+		_, err := c.Get(t.Context(), "x")
+
+		wantErr(t, err, ErrUnavailable)
+		wantTimeSince(t, start, time.Second)
+	})
+}
+
+func TestOnlyAGetCanBePersistent(t *testing.T) {
+	for method, wantsRetry := range map[string]bool{http.MethodGet: true, http.MethodPost: false} {
+		inBubble(t, func(t *testing.T, b *fixture) {
+			requests := b.injectAt("/", fault{lost: true})
+
+			_, _ = b.clientOf(threeHosts[:1]).Call(t.Context(), Request{Method: method, Path: "/v1/x", Persistent: true})
+
+			if got := requests.Load(); (got > 1) != wantsRetry {
+				t.Errorf("a %s was sent %d times", method, got)
+			}
+		})
+	}
+}

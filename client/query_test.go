@@ -28,3 +28,21 @@ func TestListingFollowsItsCursorUntilAnError(t *testing.T) {
 		wantErr(t, lastErr, ErrRefused)
 	})
 }
+
+func TestCallerMayLeaveAListingEarly(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		locks := []any{map[string]any{"name": "a"}, map[string]any{"name": "b"}}
+		requests := b.injectAt("/v1/locks", fault{response: &fakeResponse{200, map[string]any{"locks": locks, "cursor": "2"}}})
+
+		for _, err := range b.client().List(t.Context(), "") {
+			if err != nil {
+				t.Error(err)
+			}
+			break
+		}
+
+		if got := requests.Load(); got != 1 {
+			t.Errorf("got %d requests, want 1", got)
+		}
+	})
+}

@@ -86,14 +86,19 @@ func TestEndOfASessionReturnsAfterClose(t *testing.T) {
 	})
 }
 
-// queuePositionFor returns the response to an acquire that has to wait.
-func queuePositionFor(t *testing.T, acquire *http.Request) *fakeResponse {
+// keyIn returns the lock key in the body of req.
+func keyIn(t *testing.T, req *http.Request) string {
 	var body keyBody
-	content, _ := acquire.GetBody()
+	content, _ := req.GetBody()
 	if err := json.NewDecoder(content).Decode(&body); err != nil {
 		t.Error(err)
 	}
-	return &fakeResponse{http.StatusAccepted, map[string]any{"waiting": true, "key": body.Key}}
+	return body.Key
+}
+
+// queuePositionFor returns the response to an acquire that has to wait.
+func queuePositionFor(t *testing.T, acquire *http.Request) *fakeResponse {
+	return &fakeResponse{http.StatusAccepted, map[string]any{"waiting": true, "key": keyIn(t, acquire)}}
 }
 
 // hasSequenceNumber cannot use Header.Get, because the name is not in its canonical form.

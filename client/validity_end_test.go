@@ -135,3 +135,29 @@ func TestFunctionOfDoMayUnlock(t *testing.T) {
 		}
 	})
 }
+
+// The keeper has a new lease for a moment before its timer is set.
+func TestKeeperMayCorrectALeaseWithoutATimer(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		c := b.client()
+		starting := c.newValidity(t.Context(), &Session{}, 0)
+		starting.start(c.clock.now().add(suspendCheckInterval/2), func() {})
+
+		starting.correctTimer(c.clock.now())
+
+		if err := starting.check(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestUnconfirmedEndOfASessionIsUnknown(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		session, _ := b.lockInSession(time.Minute)
+		b.injectAt("/", fault{blackHole: true})
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+
+		wantErr(t, session.End(ctx), ErrUnknown)
+	})
+}

@@ -3,6 +3,7 @@ package transport
 import (
 	"bufio"
 	"io"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -42,6 +43,16 @@ func TestConnectionWithUnreadInputIsNotReused(t *testing.T) {
 	if _, err := conn.reader.Peek(1); err != nil {
 		t.Fatal(err)
 	}
+
+	wantFetch(t, e, Request{}, "HTTP/1.1")
+}
+
+// The final response would otherwise be taken for the response to the next request.
+func TestInformationalResponseIsSkipped(t *testing.T) {
+	e := endpointOf(t, tlstest.Start(t, func(w http.ResponseWriter, r *http.Request) {
+		w.WriteHeader(http.StatusEarlyHints)
+		tlstest.EchoProtocol(w, r)
+	}, nil))
 
 	wantFetch(t, e, Request{}, "HTTP/1.1")
 }
