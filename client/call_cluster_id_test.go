@@ -17,3 +17,16 @@ func TestResponseWithoutAClusterIDDoesNotEraseAKnownOne(t *testing.T) {
 		wantErr(t, err, ErrRefused)
 	})
 }
+
+func TestForgottenClusterIDCountsAgainOnceItIsReported(t *testing.T) {
+	b := newBalancer(threeHosts[:2], nil)
+	restored, old := b.endpoints[0], b.endpoints[1]
+	b.setCluster(restored, "new")
+	old.idForgotten = true
+
+	b.setCluster(old, "old")
+
+	if first, _ := b.clusterConflict(restored); first == "" {
+		t.Error("a grant is accepted although the old cluster responds")
+	}
+}

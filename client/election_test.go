@@ -41,3 +41,14 @@ func TestObserveYieldsEachChangeOnceAndThenItsError(t *testing.T) {
 		wantErr(t, lastErr, ErrRefused)
 	})
 }
+
+func TestObserveYieldsTheErrorOfItsWatch(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		var lastErr error
+		for _, err := range b.client(WithHTTPClient(&http.Client{Transport: &script{}})).Observe(t.Context(), "x") {
+			lastErr = err
+		}
+
+		wantErr(t, lastErr, ErrUnavailable)
+	})
+}

@@ -3,11 +3,13 @@ package client_test
 import (
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/client"
 )
@@ -80,5 +82,47 @@ func TestForeignSuccessIsAnError(t *testing.T) {
 		if !errors.Is(err, client.ErrUnavailable) || !strings.Contains(err.Error(), `200 OK with a web page titled "Back soon"`) {
 			t.Errorf("got %v, want ErrUnavailable with the page's title", err)
 		}
+	}
+}
+
+func TestResetOfAReusedConnectionLeavesTheOutcomeUnknown(t *testing.T) {
+	t.Parallel()
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			return
+		}
+		conn, _, err := http.NewResponseController(w).Hijack()
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		_ = conn.(*net.TCPConn).SetLinger(0)
+		_ = conn.Close()
+	}))
+	t.Cleanup(s.Close)
+	c := dial(t, s.URL, client.WithTryTimeout(time.Hour), client.WithRetryTimeout(time.Hour))
+	must[[]byte](t)(c.Call(within(t), client.Request{Path: "/x"}))
+
+	_, err := c.Call(within(t), client.Request{Method: http.MethodPost, Path: "/x"})
+
+	wantErr(t, err, client.ErrUnknown)
+}
+
+// A redirect would take the lock key to another address.
+func TestRedirectIsNotFollowed(t *testing.T) {
+	t.Parallel()
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/elsewhere" {
+			t.Error("the client has followed the redirect")
+			return
+		}
+		http.Redirect(w, r, "/elsewhere", http.StatusTemporaryRedirect)
+	}))
+	t.Cleanup(s.Close)
+
+	_, err := dial(t, s.URL, client.WithHTTPClient(s.Client())).Call(within(t), client.Request{Path: "/x", Key: client.NewKey()})
+
+	if err == nil {
+		t.Error("the call has succeeded")
 	}
 }

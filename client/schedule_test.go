@@ -42,3 +42,10 @@ func TestStoppedAtMostOnceJobStillMakesItsLastAttempt(t *testing.T) {
 		})
 	}
 }
+
+func TestCronSendsItsTimeZone(t *testing.T) {
+	const zone = "Europe/Zurich"
+	if got := newTaskOptions([]TaskOption{Cron("0 3 * * *", zone)}).body("").Zone; got != zone {
+		t.Errorf("got the zone %q, want %q", got, zone)
+	}
+}

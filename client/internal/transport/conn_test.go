@@ -32,6 +32,7 @@ func FuzzReadSimple(f *testing.F) {
 		"HTTP/1.1 200 OK\r\nX: y\r\n Content-Length: 2\r\n\r\n{}",
 		"HTTP/1.1 204 No Content\r\nContent-Length: 0\r\n\r\n",
 		"HTTP/1.1 200\r\n\r\n",
+		"HTTP/1.1 200 OK\r\nContent-Digest: 1\r\n\r\n{}",
 		"HTTP/1.1 200\r\nContent-Length: +1\r\n\r\n{}",
 		"HTTP/1.1 200 OK\nContent-Length: 2\n\r\n\r\n{}",
 		"HTTP/1.1 20x OK\r\nContent-Length: 2\r\n\r\n{}",

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/client/internal/tlstest"
 )
@@ -55,4 +56,28 @@ func TestInformationalResponseIsSkipped(t *testing.T) {
 	}, nil))
 
 	wantFetch(t, e, Request{}, "HTTP/1.1")
+}
+
+// Its late response would be taken for the response to the next request.
+func TestConnectionIsClosedIfItsResponseIsOverdue(t *testing.T) {
+	e := endpointOf(t, tlstest.Start(t, tlstest.EchoProtocol, nil))
+	wantFetch(t, e, Request{}, "HTTP/1.1")
+	req := &Request{Method: http.MethodGet, Path: "/x"}
+	conn := e.Idle(req)
+
+	_, err := conn.Finish(req, time.Now().Add(-time.Second), nil, conn.CloseOn(t.Context()))
+
+	if err == nil || !conn.closed.Load() {
+		t.Errorf("got the error %v, and the connection is closed: %t", err, conn.closed.Load())
+	}
+}
+
+// A proxy may have forwarded the request before it sent this response.
+func TestOnlyTheServersOwnRejectionIsSentAgain(t *testing.T) {
+	p := &pool{tls: newPoolTLS(nil, "")}
+	p.tls.fallbackUntil.Store(new(time.Now().Add(time.Hour)))
+
+	if p.yieldToFallback(&http.Response{StatusCode: http.StatusServiceUnavailable, Close: true}, []byte("no backend")) {
+		t.Error("the request would be sent again through net/http")
+	}
 }
