@@ -165,6 +165,8 @@ func (c *keyUse) checkStillHeld(w *world, a *attempt) {
 		return
 	case saysBroken(a.out.Code) && w.oracle.wasBroken(c):
 		return
+	case c.task != nil && a.op == opAcquire && a.out.Code == locktable.KeySpent && w.oracle.wasBroken(c):
+		return // a late copy of a claim that an operator has ended; checkStoppedLease covers the time of that end
 	}
 
 	guarantee := noEarlyExpiry(c.extended)

@@ -9,7 +9,7 @@ import (
 
 // This file checks force-releases and stopped attempts: S4, and S16, by which a stopping lease keeps its
 // lock until its holder releases it or it expires. Only a Break without Stop excuses a lease from S2, and
-// only a stop with Now a task claim.
+// only a stop with Now, or the rejected start of its work, a task claim.
 
 // hasBreak reports whether cmds has a Break that covers the lease of e, and whose Stop is as given.
 func hasBreak(cmds []*command.Command, e locktable.Event, stop bool) bool {
@@ -78,6 +78,14 @@ func hasStop(cmds []*command.Command, e locktable.Event, now bool) bool {
 	})
 }
 
+// hasStart reports whether cmds has a request to start the work of the reserved claim of e.
+func hasStart(cmds []*command.Command, e locktable.Event) bool {
+	return slices.ContainsFunc(cmds, func(c *command.Command) bool {
+		renewal := c.GetRenewTask()
+		return renewal.GetStart() && renewal.GetName() == e.Lock && renewal.GetKey() == e.Key.Reveal()
+	})
+}
+
 // claimStopped checks and records that entry i has made a task claim stopping. oc.mu is held.
 func (oc *oracle) claimStopped(i int, cmds []*command.Command, f *keyRecord, e locktable.Event) {
 	if f.live() == nil || !hasStop(cmds, e, false) {
@@ -101,6 +109,9 @@ func (oc *oracle) checkEndOfStoppedClaim(i int, cmds []*command.Command, f *keyR
 	g.wasBrokenAtOnce = hasStop(cmds, e, true) && (hasStopError || e.Kind == locktable.EventTaskTakenBack)
 	if !g.wasStopped {
 		return
+	}
+	if e.Kind == locktable.EventTaskTakenBack && hasStart(cmds, e) {
+		g.wasBrokenAtOnce = true // the start is rejected, so there is no work to wait for
 	}
 
 	oc.world.judged("S16", "ends of stopping claims")
