@@ -153,7 +153,7 @@ func (j *electionJob) serveTerm(ctx context.Context, lease *Lease) {
 	})
 }
 
-// joinType is the type of the result of errors.Join, whose parts are separate failures. Those of
+// joinType is the type of the result of errors.Join, whose parts are separate failures. The parts of
 // fmt.Errorf("%w: %w") describe one failure, as in this package's own errors.
 var joinType = reflect.TypeOf(errors.Join(ErrLost, ErrClosed))
 

@@ -78,7 +78,7 @@ func TestOnlyTheHolderReleasesALockAndHasItsFencingToken(t *testing.T) {
 	})
 }
 
-// A driver would wait for ever for a missing response, and take an extra one for that of its next request.
+// A driver would wait for ever for a missing response, and match an extra one to its next request.
 func TestCommandGetsOneResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const ok, eof = "\x00", "\xfe"

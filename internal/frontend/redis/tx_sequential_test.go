@@ -79,7 +79,7 @@ func (b slowRelease) Propose(ctx context.Context, c *command.Command) (locktable
 	return b.testServer.Propose(ctx, c)
 }
 
-// The release of "a" finds its lease gone, which is harmless, before that of "b" fails.
+// The release of "a" finds its lease gone, which is harmless, before the release of "b" fails.
 func TestConflictDoesNotHideTheFailureOfASequentialCommit(t *testing.T) {
 	withServer(t, func(_ *testing.T, s *testServer) {
 		key := s.hold("a", "")
