@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/http/httptrace"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -56,6 +57,39 @@ func TestLeaseIsInvalidOnceItsSessionIs(t *testing.T) {
 		wantErr(t, lease.check(), ErrLost)
 		if !isDone(lease.context()) || lease.remaining() != 0 {
 			t.Error("the lease outlived its session")
+		}
+	})
+}
+
+// A lease that joined its session too late to be ended with it would never cancel its context. Only
+// a real race can show that, so the test makes many attempts.
+func TestLeaseThatJoinsAnEndingSessionIsCancelled(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds on a busy machine; runs without -short")
+	}
+	inBubble(t, func(t *testing.T, b *fixture) {
+		c := b.client()
+		for range 100 {
+			session := c.newValidity(t.Context(), &Session{}, 0)
+			session.start(never, func() {})
+
+			var ending sync.WaitGroup
+			ending.Go(func() { session.end(ErrReleased) })
+			var adopted []*validity
+			for {
+				lease := c.newValidity(t.Context(), &Lease{}, 0)
+				if session.adopt(lease) != nil {
+					break
+				}
+				adopted = append(adopted, lease)
+			}
+			ending.Wait()
+
+			for _, lease := range adopted {
+				if _, ended := lease.state(); ended == nil {
+					t.Fatal("the lease outlived its session")
+				}
+			}
 		}
 	})
 }
