@@ -89,12 +89,13 @@ func (hc *historyChecker) stopOutcome(c *command.Command, o Outcome, events []Ev
 		hc.tasksToDelete[c.GetForgetTask().GetName()] = true
 	}
 
-	key, _ := ParseKey(c.GetRenew().GetKey() + c.GetRenewTask().GetKey() + c.GetRenewSession().GetId())
+	key, _ := ParseKey(c.GetRenew().GetKey() + c.GetRenewTask().GetKey() + c.GetRenewSession().GetId() + c.GetDeliver().GetKey())
+	isRenewed := o.Code == Renewed || o.Code == Done && c.GetDeliver() != nil // a delivery restarts the TTL too
 	for me, h := range hc.live {
 		if me.key != key || !h.isStopping {
 			continue
 		}
-		if o.Code == Renewed && !mentions(events, key) {
+		if isRenewed && !mentions(events, key) {
 			return violation("S16", "renewed a stopping lease")
 		}
 		if isRefused := o.Code == Broken || o.Code == NotClaimant; isRefused && h.termWhenTold == nil {
