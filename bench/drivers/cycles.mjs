@@ -14,7 +14,9 @@ const libraries = {
 	},
 	async etcd3() {
 		const { Etcd3 } = await import("etcd3");
-		const client = new Etcd3({ hosts: url, credentials: { rootCertificate: ca } });
+		// gRPC would send the IP address as the TLS server name, which Node rejects.
+		const grpcOptions = { "grpc.ssl_target_name_override": "localhost" };
+		const client = new Etcd3({ hosts: url, credentials: { rootCertificate: ca }, grpcOptions });
 		return (name) => client.lock(name).acquire();
 	},
 	async "redis-semaphore"() {
