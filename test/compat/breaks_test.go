@@ -21,18 +21,7 @@ type deliberateBreak struct {
 	step    string // the bold words with which the step starts in the changelog
 }
 
-var deliberateBreaks = []deliberateBreak{
-	{
-		test:    "TestCLIKeepsCommandsFlagsAndDefaults",
-		pattern: `^serve --max-sessions defaults to 1000000$`,
-		step:    "Teams with thousands of waiters or sessions",
-	},
-	{
-		test:    "TestPythonClientKeepsItsPublicAPI",
-		pattern: `^doubledutch\.\w+ is defined in doubledutch\.(acquiring|job|lease|model|options|protocol|scheduling|tasks)$`,
-		step:    "Applications that import from an inner module",
-	},
-}
+var deliberateBreaks = []deliberateBreak{}
 
 func TestEachBreakHasAnUpgradeStep(t *testing.T) {
 	changelog, err := os.ReadFile(filepath.Join(current.root, "CHANGELOG.md"))

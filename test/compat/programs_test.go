@@ -5,7 +5,6 @@ package compat
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/support/releases"
@@ -26,26 +25,7 @@ func TestPreviousManualRunsOnTheCurrentBuild(t *testing.T) {
 // The scenarios stand for programs that still use the previous libraries.
 func TestPreviousLibrariesWorkWithTheCurrentServer(t *testing.T) {
 	installNodeModules(t, previous.root)
-	makeOperatorActAtOnce(t)
-	// On Node 26, that TypeScript library sometimes fails to open a tunnel, whatever the server is.
-	const tunnels = "^TestConformance$/^typescript$/././-proxy$"
-	requireGoTestsPass(t, previous.root, "./test/clients/conformance", "^TestConformance$/^(go|python-.*|typescript|java)$", "-skip="+tunnels)
-}
-
-// makeOperatorActAtOnce applies the upgrade step for force-releases to the operator in the previous
-// scenarios, who removes rivals that never release. The libraries stay as they are.
-func makeOperatorActAtOnce(t *testing.T) {
-	t.Helper()
-	path := filepath.Join(previous.root, "test/clients/conformance/step_test.go")
-	steps, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	addNow := strings.NewReplacer(`/holders?reason=test"`, `/holders?reason=test&now=true"`, `?token=%d"`, `?token=%d&now=true"`)
-	if err := os.WriteFile(path, []byte(addNow.Replace(string(steps))), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	requireGoTestsPass(t, previous.root, "./test/clients/conformance", "^TestConformance$/^(go|python-.*|typescript|java)$")
 }
 
 // previousManual is the manual, its example programs, and the tests that list their runnable blocks.
