@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/test/support/delay"
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
@@ -24,8 +23,7 @@ func TestRollingUpgradeAndRollbackAtADistance(t *testing.T) {
 	nodes := newDistantCluster(t, roundTrip)
 	nodes.start(t, previous)
 	nodes.awaitReady(t)
-	nodes.awaitVersion(t, command.PreviousVersion)
-	nodes.setMaxVersion(command.PreviousVersion)
+	heldVersion := nodes.holdVersion(t)
 	load := startLoad(t, nodes)
 
 	var leases ledger
@@ -37,7 +35,7 @@ func TestRollingUpgradeAndRollbackAtADistance(t *testing.T) {
 	} {
 		leader := nodes.restart(t, step)
 		eventually(t, func() error { return leases.acquireOverlapping(t, nodes, leader) })
-		nodes.awaitVersion(t, command.PreviousVersion)
+		nodes.awaitVersion(t, heldVersion)
 	}
 
 	load.awaitProgress(t)

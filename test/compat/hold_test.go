@@ -39,19 +39,19 @@ func TestRollingUpgradeWithHeldVersionRollsBack(t *testing.T) {
 	})
 }
 
-// testHeldUpgrade starts the nodes with the previous release, and takes the steps under load with the
-// cluster version held. Then it upgrades them for good.
+// testHeldUpgrade starts the nodes with the previous release, held at the lowest cluster version that
+// still serves, and takes the steps under load. Then it upgrades them for good, and raises the version.
 func testHeldUpgrade(t *testing.T, nodes group, steps []restart) {
+	const heldVersion = command.PreviousVersion
+	nodes.setMaxVersion(heldVersion)
 	nodes.start(t, previous)
 	nodes.awaitReady(t)
-	status := nodes[0].status(t)
-	heldVersion := status.supportedBy(t, status.Members[0].Name)
+	supportedByPrevious := nodes[0].supportedVersion(t)
 
 	load := startLoad(t, nodes)
 	state := &inventory{t: t, load: load, reporter: nodes[len(nodes)-1]}
 	state.checkAndExtend(nodes, nodes[0], heldVersion)
 
-	nodes.setMaxVersion(heldVersion)
 	for _, step := range steps {
 		n := nodes.restart(t, step)
 		state.checkAndExtend(nodes, n, heldVersion)
@@ -72,13 +72,40 @@ func testHeldUpgrade(t *testing.T, nodes group, steps []restart) {
 	state.useVersion13(nodes)
 	load.awaitProgress(t)
 	load.stop()
+	state.tryRollbackWithoutHold(nodes, supportedByPrevious)
+}
 
-	if command.Version > heldVersion {
-		// This is what the hold has prevented.
-		nodes[:1].stop(t, syscall.SIGTERM)
-		nodes[:1].start(t, previous)
-		nodes[0].awaitExit(t, exitNewerData)
+// tryRollbackWithoutHold starts the previous release on a node whose cluster has the newest version.
+// That release must keep all state if it supports the version, and otherwise refuse to start.
+func (s *inventory) tryRollbackWithoutHold(nodes group, supportedByPrevious int) {
+	s.t.Helper()
+	nodes[:1].stop(s.t, syscall.SIGTERM)
+	nodes[:1].start(s.t, previous)
+	if command.Version > supportedByPrevious {
+		nodes[0].awaitExit(s.t, exitNewerData)
+		return
 	}
+
+	nodes.awaitReady(s.t)
+	nodes.awaitVersion(s.t, command.Version)
+	nodes.awaitEqualHashes(s.t)
+}
+
+// supportedVersion returns the newest cluster version that the first member's release supports.
+func (n *node) supportedVersion(t *testing.T) int {
+	t.Helper()
+	status := n.status(t)
+	return status.supportedBy(t, status.Members[0].Name)
+}
+
+// holdVersion waits until the nodes have the newest cluster version that they support, holds it from
+// their next start on, and returns it.
+func (g group) holdVersion(t *testing.T) int {
+	t.Helper()
+	version := g[0].supportedVersion(t)
+	g.awaitVersion(t, version)
+	g.setMaxVersion(version)
+	return version
 }
 
 // setMaxVersion takes effect at each node's next start.

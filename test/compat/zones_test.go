@@ -8,14 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
-// Between zones, only the current release overlaps its writes. A follower of the previous release counts
-// its leader as near, and syncs for each pipelined request instead of merging them. Its disk is therefore
-// slow from time to time, and during the first step the quorum depends on such a disk.
+// Between zones, writes overlap only while the followers respond promptly. The disks of the previous
+// release are slow from time to time, and during the first step the quorum depends on such a disk.
 //
 // Each restart ends with a leadership transfer under load, so the releases take over from each other.
 func TestRollingUpgradeAndRollbackBetweenZones(t *testing.T) {
@@ -28,8 +26,7 @@ func TestRollingUpgradeAndRollbackBetweenZones(t *testing.T) {
 	}
 	nodes.start(t, previous)
 	nodes.awaitReady(t)
-	nodes.awaitVersion(t, command.PreviousVersion)
-	nodes.setMaxVersion(command.PreviousVersion)
+	nodes.holdVersion(t)
 	load := startLoad(t, nodes)
 
 	var leases ledger

@@ -13,7 +13,8 @@ import (
 )
 
 // installPrevious installs the previous release with its own chart, acquires a lock, and starts the load.
-func installPrevious(t *testing.T) *namespace {
+// The cluster version is held at maxVersion, unless that is 0.
+func installPrevious(t *testing.T, maxVersion int) *namespace {
 	previousImage := "registry.example/doubledutch:" + releases.Previous
 	n := newNamespace(t)
 	repository, err := filepath.Abs(root)
@@ -24,8 +25,9 @@ func installPrevious(t *testing.T) *namespace {
 	must(t, loadServerImage(previousImage, source, binary))
 
 	n.createSecrets(t)
-	n.sh(t, `echo '{image: "%s", tls: {secret: doubledutch-tls}, resources: {requests: {cpu: 10m}}}' >values.yaml
-		helm install doubledutch previous/deploy/helm -f values.yaml`, previousImage)
+	n.sh(t, `echo '{image: "%s", tls: {secret: doubledutch-tls}, resources: {requests: {cpu: 10m}},
+			extraEnv: [{name: DOUBLEDUTCH_MAX_CLUSTER_VERSION, value: "%d"}]}' >values.yaml
+		helm install doubledutch previous/deploy/helm -f values.yaml`, previousImage, maxVersion)
 	n.awaitMembers(t, 3)
 	n.cli(t, 0, "acquire payroll --ttl 2h --owner alice")
 	n.startLoad(t)
@@ -36,7 +38,7 @@ func installPrevious(t *testing.T) *namespace {
 // written for the previous release's chart.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
-	n := installPrevious(t)
+	n := installPrevious(t, 0)
 
 	n.unnoticed(t, "upgrade", func(t *testing.T) {
 		n.sh(t, `helm upgrade doubledutch deploy/helm -f values.yaml --set image=%s`, serverImage)
@@ -48,8 +50,8 @@ func TestUpgrade(t *testing.T) {
 // TestHeldUpgrade follows the manual through an upgrade, its rollback, and a second, finished one.
 func TestHeldUpgrade(t *testing.T) {
 	t.Parallel()
-	const oldVersion = command.Version - 1
-	n := installPrevious(t)
+	const oldVersion = command.PreviousVersion
+	n := installPrevious(t, oldVersion)
 
 	n.unnoticed(t, "hold", func(t *testing.T) {
 		n.clusterVersion = oldVersion
