@@ -9,7 +9,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// A node serves only at the previous release's cluster version or above (command.PreviousVersion).
+// A node serves only at the newest cluster version or the one before it (command.PreviousVersion).
 // The version is lower in two cases, in which the leader raises it before any node serves:
 //
 //   - The cluster is new, and every log starts at version 1. The leader waits until all members
@@ -17,7 +17,7 @@ import (
 //     would lack the newest version's guarantees.
 //   - The data is from an older release. The leader needs only a quorum, because all nodes have been
 //     stopped for the upgrade, and one of them may not come back. Unless all members respond, it
-//     raises the version to the previous release's, and no further.
+//     raises the version to command.PreviousVersion, and no further.
 
 // How often a starting node asks the members again while the cluster version is too low.
 const startProbeInterval = 100 * time.Millisecond
