@@ -358,6 +358,15 @@ func (s *fakeServer) breakHold(name string) {
 	}
 }
 
+// changeTTL renews the lock with a new TTL, as another holder of its lock key would.
+func (s *fakeServer) changeTTL(name string, ttl time.Duration) {
+	s.mu.Lock()
+	h := s.lockLocked(name).hold
+	h.ttl = ttl
+	s.mu.Unlock()
+	s.renew(name, h.key)
+}
+
 // askFor makes the next renewals of the lock carry a release request.
 func (s *fakeServer) askFor(name string, a *askJSON) {
 	s.mu.Lock()

@@ -53,12 +53,15 @@ func (s *schedule) joinsAt(jitter float64) instant { return s.after(joinShare, j
 // after returns when the given share of the pause and of the wait is over.
 func (s *schedule) after(share, jitter float64) instant {
 	renewedAt, confirmed := s.renewal.lastRenewal()
-	waitEnds := s.waitsSince.add(scale(s.wait, share))
+	ttl := s.renewal.currentTTL()
+
+	wait := min(s.wait, ttl/4) // the TTL may have been shortened since the request
+	waitEnds := s.waitsSince.add(scale(wait, share))
 	if wasSent := s.patience > 0; wasSent && renewedAt == s.renewedBefore {
 		return waitEnds
 	}
 
-	pause := s.renewal.ttl / 3
+	pause := ttl / 3
 	if !confirmed {
 		pause = min(pause, maxFirstRenewalDelay)
 	}
@@ -71,7 +74,7 @@ func scale(d time.Duration, factor float64) time.Duration { return time.Duration
 func (s *schedule) noteSent(now instant, tryTimeout time.Duration) {
 	s.sentAt = now
 	s.renewedBefore, _ = s.renewal.lastRenewal()
-	s.patience = min(max(s.timeLeft/4, s.renewal.ttl/20), tryTimeout)
+	s.patience = min(max(s.timeLeft/4, s.renewal.currentTTL()/20), tryTimeout)
 	s.waitsSince = now
 	s.wait = s.patience
 }

@@ -51,7 +51,7 @@ type sessionListing struct {
 // It gives up after one TTL. That is enough for the listing and a probe however slow the server is,
 // because the session itself survives only if two round trips fit into its TTL.
 func (s *Session) checkLeases(held []*Lease) {
-	ttl := s.renewal.ttl
+	ttl := s.renewal.currentTTL()
 	ctx, stop := s.validity.with(s.client.ctx)
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, ttl)
