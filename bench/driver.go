@@ -17,8 +17,8 @@ import (
 // client, and a server's URL. Its credentials are in the environment.
 //
 // Each line on its standard input is a number of seconds. It runs cycles for that long, and then
-// prints how many have finished and, optionally, how many threads it has ever started. At the end
-// of the input it exits, and it does so with an error if a cycle fails.
+// prints how many have finished. At the end of the input it exits, and it does so with an error if a
+// cycle fails.
 type driver struct {
 	cmd    *exec.Cmd
 	in     io.WriteCloser
@@ -42,19 +42,12 @@ func startDriver(ctx context.Context, s *service, url string, command []string) 
 	return d, d.cmd.Start()
 }
 
-// counts is what a driver prints after a run.
-type counts struct{ cycles, threads int64 }
-
-func (d *driver) run(duration time.Duration) (n counts, err error) {
+func (d *driver) run(duration time.Duration) (cycles int64, err error) {
 	if _, err := fmt.Fprintln(d.in, duration.Seconds()); err != nil {
-		return n, err
+		return 0, err
 	}
-	line, err := d.out.ReadString('\n')
-	if err != nil {
-		return n, err
-	}
-	_, err = fmt.Sscan(line+"0", &n.cycles, &n.threads)
-	return n, err
+	_, err = fmt.Fscanln(d.out, &cycles)
+	return cycles, err
 }
 
 // cpu returns the driver's CPU time so far.
@@ -77,19 +70,18 @@ func (b *bench) driverCycles(ctx context.Context, d *driver) (*cycleRun, error) 
 }
 
 func (b *bench) driverCyclesOnce(d *driver) (*cycleRun, error) {
-	var before counts
-	for cycles := int64(0); cycles < 2*compared; cycles += before.cycles { // until the workers have connected
-		var err error
-		if before, err = d.run(b.warmUp); err != nil {
+	for total := int64(0); total < 2*compared; { // until the workers have connected
+		cycles, err := d.run(b.warmUp)
+		if err != nil {
 			return nil, err
 		}
+		total += cycles
 	}
 	server, client, begun := b.host.cpu(), d.cpu(), time.Now()
-	n, err := d.run(b.time)
+	cycles, err := d.run(b.time)
 	took := time.Since(begun)
 	return &cycleRun{
-		Clients: compared, PerSecond: float64(n.cycles) / took.Seconds(),
-		ServerCPU: per(b.host.cpu()-server, n.cycles), ClientCPU: per(d.cpu()-client, n.cycles),
-		Threads: 1000 * float64(n.threads-before.threads) / float64(max(n.cycles, 1)),
+		Clients: compared, PerSecond: float64(cycles) / took.Seconds(),
+		ServerCPU: per(b.host.cpu()-server, cycles), ClientCPU: per(d.cpu()-client, cycles),
 	}, err
 }

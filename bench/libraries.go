@@ -10,7 +10,6 @@ import (
 const (
 	pythonName  = "Python, one client of a follower, threads"
 	asyncioName = "Python, one client of a follower, asyncio"
-	javaName    = "Java, one client of a follower"
 	renewalName = "HTTP API, a renewal instead of a cycle"
 )
 
@@ -30,16 +29,16 @@ const (
 	largePoolWarmUp = 15
 )
 
-// librarySetup returns the production configuration with a workload for each way to use it.
+// librarySetup returns the production configuration with a workload for each way to use it. The
+// comparison with other systems has the first way: one Go client for each worker.
 func librarySetup(o *options) setup {
 	all := []workload{
-		overAllNodes("Go, a client of all nodes for each worker", connectGoClient),
 		sharedGoClient(compared, smallPoolWarmUp),
 		sharedGoClient(manyCallers, largePoolWarmUp),
 		driverWorkload(pythonName, o, scriptWarmUp, preparePython("cycles.py")),
 		driverWorkload(asyncioName, o, scriptWarmUp, preparePython("cycles_asyncio.py")),
 		driverWorkload("TypeScript, one client of a follower", o, nodeWarmUp, prepareTypeScript),
-		driverWorkload(javaName, o, jvmWarmUp, prepareJava),
+		driverWorkload("Java, one client of a follower", o, jvmWarmUp, prepareJava),
 		overAllNodes("Redis protocol, `SET NX PX`", connectRESP),
 		{"Redis protocol, `SET NX PX`, pipelined on one connection to the leader", pipelinedCycles},
 		overAllNodes("Redis protocol, bsm/redislock", connectRedislock),

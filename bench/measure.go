@@ -20,7 +20,6 @@ type cycleRun struct {
 	ClientCPU float64 `json:"client_cpu_us"` // per cycle
 	P50       float64 `json:"p50_ms"`        // of the acquire
 	P99       float64 `json:"p99_ms"`
-	Threads   float64 `json:"threads,omitempty"` // started per 1,000 cycles, if the driver reports them
 
 	Conditions conditions `json:"conditions,omitzero"`
 }

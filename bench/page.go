@@ -165,9 +165,6 @@ func (r *results) clientsTable(p printer) {
 	for _, w := range r.Workloads {
 		p("| %s | %s | %s |", w.Workload, figuresOf(w.Runs, perSecond).withRange(), figuresOf(w.Runs, serverCPU).withRange())
 	}
-	if java := r.clientRuns(javaName); len(java) > 0 {
-		p("\nAfter a warm-up of %g s, the JVM started %s threads per 1,000 cycles.", jvmWarmUp*r.Seconds, figuresOf(java, threadsStarted).withRange())
-	}
 	p("")
 }
 

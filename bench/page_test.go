@@ -29,7 +29,7 @@ func sample() *results {
 	}
 	r.Failures = []string{"Nothing: it broke"}
 	r.Systems = append(r.Systems, &systemResult{System: &System{Name: "Nothing"}})
-	r.workload(productionName, javaName).Runs = []cycleRun{{PerSecond: 900, ServerCPU: 310, Threads: 2}, {PerSecond: 700, ServerCPU: 330}, {PerSecond: 800, ServerCPU: 320}}
+	r.workload(productionName, "Java, one client of a follower").Runs = []cycleRun{{PerSecond: 900, ServerCPU: 310}, {PerSecond: 700, ServerCPU: 330}, {PerSecond: 800, ServerCPU: 320}}
 	r.workload(productionName, pythonName)
 	r.workload(productionName, sharedGoName(compared)).Runs = []cycleRun{{PerSecond: 1000}}
 	r.workload(productionName, sharedGoName(manyCallers)).Runs = []cycleRun{{PerSecond: 900}}
@@ -44,7 +44,6 @@ func TestPageShowsMeasurements(t *testing.T) {
 		"| Cycles/s, relative to etcd at its leader | 4.00 (4.00–4.00) |",
 		"| Hand-offs/s, relative to etcd | 1.00 (1.00–1.00) |",
 		"| Cycles/s of one Go client with 512 goroutines, relative to 64 | 0.90 (0.90–0.90) |\n\n",
-		"After a warm-up of 90 s, the JVM started 0.00 (0.00–2.00) threads per 1,000 cycles.",
 		"| Nothing |  | - | - | - / - | - |",
 		"| Java, one client of a follower | 800 (700–900) | 320 (310–330) |",
 		"| Python, one client of a follower, threads | - | - |",

@@ -138,8 +138,6 @@ func serverCPU(r cycleRun) float64  { return r.ServerCPU }
 func acquireP50(r cycleRun) float64 { return r.P50 }
 func acquireP99(r cycleRun) float64 { return r.P99 }
 
-func threadsStarted(r cycleRun) float64 { return r.Threads }
-
 func figuresOf(runs []cycleRun, figure func(cycleRun) float64) (all figures) {
 	for _, r := range runs {
 		all = append(all, figure(r))

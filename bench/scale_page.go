@@ -11,8 +11,8 @@ var scaleMarks = marks{
 	end:   "<!-- bench-scale: end -->",
 }
 
-// summary returns the generated section of the performance page: the figures at the largest sizes,
-// which are the ones that capacity planning needs.
+// summary returns the generated section of the performance page: the size of each kind of object,
+// which capacity planning needs. It uses the largest counts, where fixed overhead matters least.
 func (r *scaleResults) summary() string {
 	var b strings.Builder
 	p := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, format+"\n", args...) }
@@ -28,18 +28,9 @@ func (r *scaleResults) summary() string {
 	if s, ok := last(r.Sessions); ok {
 		row("Memory per session", positive(s.Bytes)+" bytes", s.Sessions, "sessions")
 	}
-	if n, ok := last(r.Names); ok {
-		row("Memory of a server that has seen many lock names", fmt.Sprintf("%d MiB", n.Memory>>20), n.Names, "names, each acquired and released once")
-	}
 	if h, ok := last(r.Held); ok {
 		row("Memory per held lock", positive(h.Bytes)+" bytes", h.Locks, "held locks")
 		row("Size of a snapshot", positive(float64(h.SnapshotBytes)/1e6)+" MB", h.Locks, "held locks")
-		row("Time from a start after a crash until the first grant", positive(h.Recover)+" s", h.Locks, "held locks")
-		for _, t := range r.Table {
-			if t.What == "acquire and release" && t.Held == h.Locks {
-				row("Time of a cycle in the lock table alone", digits(t.NS/1000)+" µs", t.Held, "held locks")
-			}
-		}
 	}
 	return b.String()
 }
@@ -67,14 +58,14 @@ func (r *scaleResults) details() string {
 func (r *scaleResults) footprintTables(p printer) {
 	p("### Waiters\n")
 	p("Clients that wait for one lock, each on its own connection.\n")
-	p("| Waiters | KiB of memory per waiter | Server CPU while all wait, %% of a core | Time to serve all, s |\n|---|---|---|---|")
+	p("| Waiters | Server CPU while all wait, %% of a core | Time to serve all, s |\n|---|---|---|")
 	for _, w := range r.Waiting {
-		p("| %s | %s | %s | %s |", thousands(float64(w.Waiters)), positive(w.Bytes/1024), digits(w.CPU*100), digits(w.DrainSec))
+		p("| %s | %s | %s |", thousands(float64(w.Waiters)), digits(w.CPU*100), digits(w.DrainSec))
 	}
 	p("\n### Sessions\n")
-	p("| Sessions | Opened/s (server CPU, µs) | Renewals/s (µs) | Bytes of memory per session |\n|---|---|---|---|")
+	p("| Sessions | Opened/s (server CPU, µs) | Renewals/s (µs) |\n|---|---|---|")
 	for _, s := range r.Sessions {
-		p("| %s | %s | %s | %s |", thousands(float64(s.Sessions)), s.Open, s.Renew, positive(s.Bytes))
+		p("| %s | %s | %s |", thousands(float64(s.Sessions)), s.Open, s.Renew)
 	}
 	p("\n### Short-lived lock names\n")
 	p("The size of one server after each of this many lock names has been acquired and released once.\n")
@@ -123,16 +114,12 @@ func (r *scaleResults) lockTableTable(p printer) {
 
 func (r *scaleResults) heldTable(p printer) {
 	p("### Held locks\n")
-	p("The server grants the locks, renews them for a while, and then runs cycles on other locks. The last columns are the time from a start")
-	p("until the first grant, after SIGTERM and after SIGKILL, and the size of a snapshot of all the locks.\n")
-	p("| Locks | Acquires/s (server CPU, µs) | Renewals/s (µs) | Cycles/s (µs) | Bytes of memory per lock | Restart / crash recovery, s | Snapshot |")
-	p("|---|---|---|---|---|---|---|")
+	p("The server grants the locks, renews them for a while, and then runs cycles on other locks. The last column is the time from a start")
+	p("until the first grant, after SIGTERM and after SIGKILL.\n")
+	p("| Locks | Acquires/s (server CPU, µs) | Renewals/s (µs) | Cycles/s (µs) | Restart / crash recovery, s |")
+	p("|---|---|---|---|---|")
 	for _, h := range r.Held {
-		snapshot := "-"
-		if h.SnapshotBytes > 0 {
-			snapshot = thousands(float64(h.SnapshotBytes)) + " bytes"
-		}
-		p("| %s | %s | %s | %s | %s | %.2f / %.2f | %s |", thousands(float64(h.Locks)), h.Take, h.Renew, h.Cycle, digits(h.Bytes), h.Restart, h.Recover, snapshot)
+		p("| %s | %s | %s | %s | %.2f / %.2f |", thousands(float64(h.Locks)), h.Take, h.Renew, h.Cycle, h.Restart, h.Recover)
 	}
 	p("\n![Server CPU per operation by number of held locks](../docs/plots/scale-held.svg)\n")
 }

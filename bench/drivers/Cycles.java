@@ -2,7 +2,6 @@ import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.InputStreamReader;
-import java.lang.management.ManagementFactory;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.GeneralSecurityException;
@@ -33,7 +32,7 @@ interface Cycles {
 				}
 				long cycles = 0;
 				for (Future<Long> count : counts) cycles += count.get();
-				System.out.println(cycles + " " + ManagementFactory.getThreadMXBean().getTotalStartedThreadCount());
+				System.out.println(cycles);
 			}
 		} catch (Exception e) {
 			e.printStackTrace();
