@@ -158,17 +158,33 @@ doubledutch: job "report" is scheduled
 	}
 }
 
-func TestLoopFailsIfFirstResponseAfterOutageIsRejection(t *testing.T) {
-	job := scriptedJob{isDue: func(second int) (bool, error) {
-		if second < 60 {
-			return false, dd.ErrUnavailable
-		}
-		return false, dd.ErrRefused
-	}}
+func TestLoopFailsIfItsFirstQuestionIsRejected(t *testing.T) {
+	job := scriptedJob{isDue: func(int) (bool, error) { return false, dd.ErrRefused }}
 
 	_, err := job.loopFor(t, time.Hour)
 
 	if !errors.Is(err, dd.ErrRefused) || exitcode.Of(err) != exitcode.RunFailed {
 		t.Errorf("got %v with exit code %d, want the rejection with %d", err, exitcode.Of(err), exitcode.RunFailed)
+	}
+}
+
+func TestLoopOutlastsARejectionAfterAnOutageAtItsStart(t *testing.T) {
+	job := scriptedJob{isDue: func(second int) (bool, error) {
+		switch {
+		case second < 60:
+			return false, dd.ErrUnavailable
+		case second < 120:
+			return false, dd.ErrRefused
+		}
+		return false, nil
+	}}
+
+	printed, err := job.loopFor(t, time.Hour)
+
+	want := `still trying: the request was rejected
+doubledutch: job "report" is scheduled. Next times: soon.
+`
+	if err != nil || !strings.HasSuffix(printed, want) {
+		t.Errorf("the loop returned %v, and printed:\n%s\nwant the end:\n%s", err, printed, want)
 	}
 }
