@@ -11,9 +11,10 @@ package io.github.doubledutch;
  * @param window the caller's wait for the lock, which also limits retries; may be null
  * @param authRetryTimeout how long to retry a rejected credential, which may be in the middle of a
  *     rotation. It is positive exactly if the operation {@linkplain #isEstablished is established}
+ * @param doublingTime for how long each timeout doubles the try timeout; see {@link #withDoubling}
  */
 record RetryPolicy(double retryTimeout, double tryTimeout, double maxBackoff, double poll,
-		WaitWindow window, double authRetryTimeout) {
+		WaitWindow window, double authRetryTimeout, double doublingTime) {
 	static final double MAX_BACKOFF = 2;
 
 	/**
@@ -22,6 +23,11 @@ record RetryPolicy(double retryTimeout, double tryTimeout, double maxBackoff, do
 	 * @param isTry whether it is a try-lock of a client without an explicit retry timeout
 	 */
 	record WaitWindow(double start, double deadline, boolean isTry) {}
+
+	RetryPolicy(double retryTimeout, double tryTimeout, double maxBackoff, double poll, WaitWindow window,
+			double authRetryTimeout) {
+		this(retryTimeout, tryTimeout, maxBackoff, poll, window, authRetryTimeout, 0);
+	}
 
 	RetryPolicy(double retryTimeout, double tryTimeout) {
 		this(retryTimeout, tryTimeout, MAX_BACKOFF, 0, null, 0);
@@ -34,7 +40,16 @@ record RetryPolicy(double retryTimeout, double tryTimeout, double maxBackoff, do
 	}
 
 	RetryPolicy withRetryTimeout(double seconds) {
-		return new RetryPolicy(seconds, tryTimeout, maxBackoff, poll, window, authRetryTimeout);
+		return new RetryPolicy(seconds, tryTimeout, maxBackoff, poll, window, authRetryTimeout, doublingTime);
+	}
+
+	/**
+	 * Returns the policy for a task's start or report, whose failure costs an attempt or repeats finished
+	 * work. The servers may be slow rather than silent, so each timeout doubles the try timeout. That
+	 * lasts for the retry timeout that this policy has now, even if it gets a longer one later.
+	 */
+	RetryPolicy withDoubling() {
+		return new RetryPolicy(retryTimeout, tryTimeout, maxBackoff, poll, window, authRetryTimeout, retryTimeout);
 	}
 
 	/** Returns whether the server has accepted the operation, as it has a lease or a queued waiter. */
@@ -44,6 +59,6 @@ record RetryPolicy(double retryTimeout, double tryTimeout, double maxBackoff, do
 
 	/** Returns the policy for an operation that the server has accepted, and that has this TTL. */
 	RetryPolicy established(double ttl) {
-		return new RetryPolicy(retryTimeout, tryTimeout, maxBackoff, poll, window, ttl);
+		return new RetryPolicy(retryTimeout, tryTimeout, maxBackoff, poll, window, ttl, doublingTime);
 	}
 }

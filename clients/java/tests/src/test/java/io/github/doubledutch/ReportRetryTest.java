@@ -9,8 +9,10 @@ import io.github.doubledutch.transport.Reply;
 import io.github.doubledutch.transport.Request;
 import java.io.IOException;
 import java.time.Duration;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.DoubleAdder;
 import java.util.stream.Stream;
@@ -93,6 +95,43 @@ class ReportRetryTest {
 		assertThrows(DoubleDutchException.class, () -> builder.build().once("t", () -> {}));
 
 		assertEndedAt(endsAt);
+	}
+
+	/** Lets each attempt of a report time out, and returns the list of their timeouts. */
+	private List<Double> ignoreReports() {
+		List<Double> timeouts = new CopyOnWriteArrayList<>();
+		failReports(() -> UNREACHABLE);
+		builder.transport((server, request, timeout) -> {
+			if (!request.path().matches(".*/(complete|fail)")) return network.send(server, request, timeout);
+
+			timeouts.add(timeout);
+			clock.sleep(timeout + 0.001);
+			return new Reply.Failed("no response in time", true, false);
+		});
+		return timeouts;
+	}
+
+	@Test
+	void timeoutOfASuccessDoublesOnlyDuringTheUsualLimit() {
+		List<Double> timeouts = ignoreReports();
+
+		assertThrows(UnavailableException.class, () -> builder.build().once("t", () -> {}));
+
+		assertEquals(List.of(3.0, 6.0, 12.0), timeouts.subList(0, 3));
+		assertEquals(30 - 21, timeouts.get(3), 1);
+		assertEquals(List.of(3.0, 3.0), timeouts.subList(4, 6));
+	}
+
+	@Test
+	void timeoutOfAFailureDoublesUpToFiveTryTimeouts() {
+		List<Double> timeouts = ignoreReports();
+		builder.retryTimeout(Duration.ofSeconds(100));
+
+		assertThrows(IOException.class, () -> builder.build().once("t", () -> {
+			throw new IOException("no disk");
+		}));
+
+		assertEquals(List.of(3.0, 6.0, 12.0, 15.0, 15.0), timeouts.subList(0, 5));
 	}
 
 	@Test

@@ -1,15 +1,19 @@
 package io.github.doubledutch;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.time.Duration;
+import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
-/** Calls that do not wait, on slow servers, in virtual time. */
+/** Calls on slow servers, in virtual time. */
 class SlowResponseTest {
 	private final FakeNetwork network = new FakeNetwork();
 
@@ -45,5 +49,45 @@ class SlowResponseTest {
 
 		// After an outage, schedule would only log this.
 		assertThrows(RefusedException.class, () -> job.schedule(() -> {}).close());
+	}
+
+	/** The keeper gets no turn in this test, so the listing and the probe share one TTL of 30 s. */
+	@Test
+	void slowSessionNoticesAForceRelease() {
+		network.server = (server, request) -> switch (request.toString()) {
+			case "POST /v1/sessions" -> FakeNetwork.json(200, 0, Map.of("id", request.body().get("id"), "expires_in", 30));
+			case "POST /v1/locks/x/renew" -> FakeNetwork.problem(404, "not_held", 0);
+			case String route when route.startsWith("GET") -> FakeNetwork.json(200, 0, Map.of("key_count", 0));
+			default -> FakeNetwork.success(request);
+		};
+		Session session = threeServers().session(Duration.ofSeconds(30));
+		Lease lease = session.lock("x");
+		session.renewer.stop();
+		network.requests.clear();
+		network.responseTime = 7;
+
+		session.afterRenewal();
+
+		assertEquals(List.of("GET /v1/sessions/ID", "POST /v1/locks/x/renew"), network.routes());
+		assertFalse(lease.isHeld());
+		assertTrue(session.isHeld());
+	}
+
+	@Test
+	void startOfATaskDoublesItsTimeout() throws InterruptedException {
+		Lease lease = threeServers().request("x").withoutRenewal().lock();
+		network.responseTime = 4;
+
+		lease.renewer.startReservedWork();
+
+		assertEquals(7, network.now());
+	}
+
+	@Test
+	void progressReportKeepsItsTryTimeout() {
+		Lease lease = threeServers().request("x").withoutRenewal().lock();
+		network.responseTime = 4;
+
+		assertThrows(UnavailableException.class, () -> lease.renewer.renewNow(Map.of("progress", "half done")));
 	}
 }

@@ -4,7 +4,7 @@ import io.github.doubledutch.transport.ConnectionQueue.Ticket;
 
 /**
  * One attempt's wait in a {@link ConnectionQueue}, and its timeout, which that wait extends. Times
- * are in seconds. Only the sending thread changes it, but any thread may call the public methods.
+ * are in seconds. Only the sending thread changes it, but any thread may call {@link #hasConnected}.
  *
  * <p>Time in a moving queue says nothing about the server. So the wait up to the queue's last
  * progress, the <i>queue delay</i>, does not count against the timeout. For example, an attempt
@@ -55,9 +55,6 @@ public final class QueueWait {
 	/**
 	 * Returns the queue delay so far, which extends the timeout. It does not include the time that
 	 * the thread takes to wake up after its admission, which extends the timeout too.
-	 *
-	 * <p>While the attempt changes tickets, another thread may count the old one twice. That can only
-	 * postpone a retry or a timeout, because a lease's validity counts from {@link #unsentFor}.
 	 */
 	public double queueDelay() {
 		return earlierDelay + (ticket == null ? 0 : ticket.queueDelay());
