@@ -165,17 +165,17 @@ final class KeeperRequest {
 	/** Passes each result to its lease. A result counts however late it is. */
 	private void applyResults(List<JsonObject> results) {
 		List<KeeperSchedule> rejected = new ArrayList<>();
-		Queue<Renewer> toCheck = new ConcurrentLinkedQueue<>();
+		Queue<SessionCheck> toCheck = new ConcurrentLinkedQueue<>();
 		for (int i = 0; i < results.size(); i++) {
 			Renewer lease = schedules.get(i).lease;
 			if (!lease.apply(sent, results.get(i))) rejected.add(schedules.get(i));
-			else if (lease.requestCheck()) toCheck.add(lease);
+			else if (lease.sessionCheck.request()) toCheck.add(lease.sessionCheck);
 		}
 
 		keeper.finish(this, rejected);
 		for (int threads = Math.min(toCheck.size(), MAX_CHECKS); threads > 0; threads--) {
 			Background.tryRun(() -> {
-				for (Renewer session = toCheck.poll(); session != null; session = toCheck.poll()) session.check();
+				for (SessionCheck check = toCheck.poll(); check != null; check = toCheck.poll()) check.runIfDue();
 			});
 		}
 	}
@@ -222,13 +222,13 @@ final class KeeperRequest {
 
 	/** Gives the leases a cause for the message of their expiry. */
 	private void recordError(String reason) {
-		for (KeeperSchedule schedule : schedules) schedule.lease.recordError(sent, reason, true);
+		for (KeeperSchedule schedule : schedules) schedule.lease.terms.recordError(sent, reason, true);
 	}
 
 	/** Like {@link #recordError}, but keeps an earlier error, because the last requests have little time. */
 	void recordSilence() {
 		String reason = silence();
-		for (KeeperSchedule schedule : schedules) schedule.lease.recordError(sent, reason, false);
+		for (KeeperSchedule schedule : schedules) schedule.lease.terms.recordError(sent, reason, false);
 	}
 
 	private String silence() {

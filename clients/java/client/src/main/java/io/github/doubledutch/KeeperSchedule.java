@@ -40,7 +40,7 @@ final class KeeperSchedule {
 	private double sent;
 	private double patience;
 	/** The lease's term at that time, or null before the first request. */
-	private Renewer.Term termWhenSent;
+	private TermTracker.Term termWhenSent;
 
 	private double waitsSince = Double.NEGATIVE_INFINITY;
 	private double wait;
@@ -66,7 +66,7 @@ final class KeeperSchedule {
 
 	/** Returns when the given share of the pause and of the wait is over. */
 	private double after(double share, double jitter) {
-		Renewer.Term term = lease.term();
+		TermTracker.Term term = lease.terms.current();
 		// The limit matters only if the application has shortened the TTL during the wait.
 		double waitEnd = waitsSince + share * Math.min(wait, term.ttl() / 4);
 		return term == termWhenSent ? waitEnd : Math.max(pauseEnd(share * jitter), waitEnd);
@@ -74,7 +74,7 @@ final class KeeperSchedule {
 
 	/** Returns when the given share of the pause is over. This method needs no monitor. */
 	double pauseEnd(double share) {
-		Renewer.Term term = lease.term();
+		TermTracker.Term term = lease.terms.current();
 		double pause = term.isRenewal() ? term.ttl() / 3 : Math.min(term.ttl() / 3, MAX_FIRST_PAUSE);
 		return term.start() + share * pause;
 	}
@@ -82,7 +82,7 @@ final class KeeperSchedule {
 	/** Makes the lease due again after its patience, unless a response renews it. Returns the patience. */
 	double recordSent(double now, double tryTimeout) {
 		sent = now;
-		termWhenSent = lease.term();
+		termWhenSent = lease.terms.current();
 		patience = Math.min(Math.max(timeLeft / 4, termWhenSent.ttl() / 20), tryTimeout);
 		waitsSince = now;
 		wait = patience;

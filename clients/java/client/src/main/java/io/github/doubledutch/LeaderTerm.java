@@ -73,7 +73,7 @@ final class LeaderTerm {
 
 	/** Returns what the work has thrown, or null. */
 	private Throwable call(Work.AsLeader<?> work) {
-		lease.renewer.onStop = this::signalStop;
+		lease.renewer.onStop(this::signalStop);
 		LossGuard guard = LossGuard.enter(lease, this::signalStop);
 		isWorking = true;
 		try {

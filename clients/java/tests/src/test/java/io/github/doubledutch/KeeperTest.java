@@ -417,10 +417,10 @@ class KeeperTest {
 		for (int i = 0; i < 12; i++) {
 			Session session = Session.open(network.context, Duration.ofSeconds(30), Double.POSITIVE_INFINITY);
 			held.add(session);
-			session.renewer.afterRenewal = () -> {
+			session.renewer.sessionCheck.set(() -> {
 				checks.incrementAndGet();
 				endsCheck.acquireUninterruptibly();
-			};
+			});
 		}
 		network.onRenewal = sent -> sent.renewed(30);
 

@@ -78,7 +78,7 @@ class SlowResponseTest {
 		Lease lease = threeServers().request("x").withoutRenewal().lock();
 		network.responseTime = 4;
 
-		lease.renewer.startReservedWork();
+		lease.singleRenewals.startReservedWork();
 
 		assertEquals(7, network.now());
 	}
@@ -88,6 +88,6 @@ class SlowResponseTest {
 		Lease lease = threeServers().request("x").withoutRenewal().lock();
 		network.responseTime = 4;
 
-		assertThrows(UnavailableException.class, () -> lease.renewer.renewNow(Map.of("progress", "half done")));
+		assertThrows(UnavailableException.class, () -> lease.singleRenewals.renewNow(Map.of("progress", "half done")));
 	}
 }
