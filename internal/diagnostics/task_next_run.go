@@ -39,8 +39,7 @@ func (c *TaskClock) NextRun(report *task.Report) (next time.Time, found bool) {
 // hasStartedOrEnded reports whether the run of a scheduled time has had an attempt, or has been
 // skipped or settled without one.
 func hasStartedOrEnded(report *task.Report, scheduled int64) bool {
-	isWorking := report.Status == task.Running && !report.Reserved
-	if isWorking && report.SlotStart == scheduled && !report.IsManual() {
+	if isWorking(report) && report.SlotStart == scheduled && !report.IsManual() {
 		return true
 	}
 

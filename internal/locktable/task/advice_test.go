@@ -120,6 +120,12 @@ func (w *world) triggerAsAdvised() {
 	if o.requested != nil && !o.requested.manual {
 		o.fail("the advised trigger would be rejected")
 	}
+	report, _ := w.table.TaskReport(taskName)
+	trigger := &command.ControlTask{Action: command.TaskControl_CONTROL_TRIGGER}
+	if objection := diagnostics.NewTaskClock(o.wall).Objection(&report, trigger); objection != "" {
+		o.fail("the frontend would reject the advised trigger: %s", objection)
+	}
+
 	m.standsFor = nil
 	for _, r := range o.runs {
 		if r == o.attempt.run || r.total > 0 && !r.ended && !r.succeeded && o.wall.Before(r.lastEnd) {
