@@ -3,6 +3,7 @@ package cli_test
 import (
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
@@ -38,4 +39,78 @@ func TestRejectedPauseAdvisesACommandThatWithdrawsTheManualRun(t *testing.T) {
 			t.Errorf("after %q, the pause is %v", advised, pause)
 		}
 	}
+}
+
+// advisedFlags returns the flags that a hint advises for a command.
+func advisedFlags(t *testing.T, hint, command string) []string {
+	t.Helper()
+	_, rest, found := strings.Cut(hint, `use "doubledutch `+command+`" with "`)
+	if !found {
+		t.Fatalf("%q does not advise %s", hint, command)
+	}
+	flags, _, _ := strings.Cut(rest, `"`)
+	return strings.Fields(flags)
+}
+
+func TestEndingADeadRunAtOnceNamesItsOtherLease(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, doubledutch(t, "--volatile"))
+	commands := map[string][]string{"task stop": stopJob, "break": {"break", "job", "--reason", "it is dead", "--yes"}}
+	isHeld := func() (lock, task bool) {
+		_, shownLock := s.rest("GET", "/v1/locks/job", "")
+		_, shownTask := s.rest("GET", "/v1/tasks/job", "")
+		holders, _ := shownLock["holders"].([]any)
+		return len(holders) > 0, shownTask["status"] == "running"
+	}
+
+	for first, second := range map[string]string{"task stop": "break", "break": "task stop"} {
+		s.client("task", "claim", "job", "--ttl", "1h", "--owner", "dead").acquired()
+		s.client("acquire", "job", "--ttl", "1h", "--owner", "dead").acquired()
+
+		hint := s.client(slices.Concat(commands[first], []string{"--now"})...).check(exitcode.OK, "dead still").stderr
+		if lock, task := isHeld(); lock == task {
+			t.Fatalf("after %s, the lock is held: %v, and the task: %v", first, lock, task)
+		}
+
+		last := s.client(slices.Concat(commands[second], advisedFlags(t, hint, second))...).check(exitcode.OK, "")
+		if lock, task := isHeld(); lock || task || strings.Contains(last.stderr, "still") {
+			t.Errorf("after %s, the lock is held: %v, and the task: %v; it has printed %q", second, lock, task, last.stderr)
+		}
+	}
+}
+
+func TestEndingADeadRunAtOncePointsToNoLiveClient(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, doubledutch(t, "--volatile"))
+	wantNoHint := func(args ...string) {
+		t.Helper()
+		s.client("acquire", "job", "--ttl", "1h", "--owner", "holder").acquired()
+		r := s.client(append(args, "job", "--now", "--reason", "it is dead", "--yes")...).check(exitcode.OK, "")
+		if strings.Contains(r.stderr, "is dead, use") {
+			t.Errorf("%v has printed %q", args, r.stderr)
+		}
+	}
+
+	s.client("task", "claim", "job", "--ttl", "1h", "--owner", "another").acquired()
+	wantNoHint("break")
+	wantNoHint("task", "stop")
+}
+
+// The lock has another name than the job, so only the finding leads to it.
+func TestAdviceForABlockedRetryStartsIt(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, doubledutch(t, "--volatile"))
+	s.client("task", "claim", "job", "--every", "3650d", "--ttl", "1h").acquired()
+	s.client("acquire", "db", "--ttl", "1h", "--owner", "dead").acquired()
+	s.stopJob("--now").check(exitcode.OK, "")
+
+	call := s.client("run", "db", "--once", "job", "--every", "3650d", "--if-busy=skip", "--", "echo", "retried")
+	call.check(exitcode.OK, "")
+	shown := s.client("task", "show", "job").check(exitcode.OK, "could not start the retry: \"the lock is held by dead")
+	flags := advisedFlags(t, strings.Join(strings.Fields(shown.out), " "), "break")
+
+	listing := strings.Split(s.client("ls").check(exitcode.OK, "dead").out, "\n")
+	flags[slices.Index(flags, "N")] = strings.Fields(listing[1])[slices.Index(strings.Fields(listing[0]), "TOKEN")]
+	s.client(append([]string{"break", "db", "--reason", "it is dead", "--yes"}, flags...)...).check(exitcode.OK, "broke")
+	call.check(exitcode.OK, "retried")
 }
