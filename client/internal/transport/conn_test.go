@@ -4,8 +4,10 @@ import (
 	"bufio"
 	"bytes"
 	"io"
+	"net"
 	"net/http"
 	"testing"
+	"time"
 )
 
 // The slower parser would cost every client CPU just when the load is highest.
@@ -16,6 +18,30 @@ func TestBusyResponseIsSimple(t *testing.T) {
 
 	if got := conn.readSimple(); got.Status != http.StatusOK || !got.Busy {
 		t.Errorf("got %+v, want a busy response with status 200", got)
+	}
+}
+
+// RFC 9112, section 5.2, has a client replace each fold with a space. nginx passes such headers on.
+func TestHeaderMaySpanLines(t *testing.T) {
+	for name, header := range map[string]string{
+		"space":                     "Policy: a;\r\n b\r\nContent-Length: 2",
+		"tab":                       "Content-Length: 2\r\nPolicy: a;\r\n\tb",
+		"line feed":                 "Policy: a;\n b\r\nContent-Length: 2",
+		"blank continuation":        "Policy: a\r\n \r\nContent-Length: 2",
+		"continuation like a field": "Policy: a\r\n Content-Length: 1\r\nContent-Length: 2",
+		"folded length":             "Content-Length:\r\n 2",
+	} {
+		t.Run(name, func(t *testing.T) {
+			socket, _ := net.Pipe()
+			response := "HTTP/1.1 200 OK\r\n" + header + "\r\n\r\n{}"
+			conn := &Conn{pool: &pool{}, conn: socket, reader: bufio.NewReader(bytes.NewBufferString(response))}
+
+			got, keep, err := conn.receive(&Request{Method: http.MethodGet, Path: "/x"}, time.Time{})
+
+			if err != nil || string(got.Body) != "{}" || !keep {
+				t.Errorf("got the body %q, the error %v, and a reusable connection: %t", got.Body, err, keep)
+			}
+		})
 	}
 }
 
