@@ -70,14 +70,14 @@ export class Graces {
  *
  * - The retry timeout ends the call, at `giveUpAt`.
  * - A limited wait for a lock ends it sooner, but always leaves a server time to respond.
- * - `uselessAfter`, such as the end of the lease that is being renewed, does not end the call. It
- *   shortens attempts and pauses, so that several attempts fit before it.
+ * - `uselessAfter`, such as the end of the claim whose progress is reported, does not end the call.
+ *   It shortens attempts and pauses, so that several attempts fit before it.
  *
- * For example, a renewal starts with 20 s of its lease left, and retries for that long, so
+ * For example, a progress report starts with 20 s of its claim left, and retries for that long, so
  * `uselessAfter` and `giveUpAt` are both at 20 s. `attemptTimeout` is the try timeout of 3 s, or a
  * quarter of the time until `uselessAfter` if that is less. If the only endpoint is silent,
  * attempts start at 0, 3, 6, 9, 11.75 and 13.8 s, and then ever more often. The first stays open to
- * the end.
+ * the end. The keeper's renewals are not calls, and keeper/schedule.ts has their times.
  *
  * `now` is the call's own clock, which is paused in a moving connection queue. These limits are
  * then reached later, and only `queueDeadline` is not postponed.
