@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { describe, it, type TestContext } from "node:test";
 
+import { Registration } from "../src/keeper/registration.js";
 import type { News } from "../src/keeper/renewable.js";
 import { Renewal } from "../src/keeper/renewal.js";
 import { TransportError } from "../src/transport/platform.js";
 import { HeldError, LeaseLostError, UnavailableError } from "../src/values/errors.js";
-import type { Fields } from "../src/values/fields.js";
 import { holder, type Network, perfect, replyOf, SimClient, SimServer, untilAborted, World } from "./world.js";
 
 const TTL = 3_000;
@@ -111,15 +111,15 @@ describe("exclusion", () => {
 	const faults = {
 		"a grant"(t: TestContext, now: () => number) {
 			// eslint-disable-next-line @typescript-eslint/unbound-method -- it is called with a renewal
-			const { acknowledge } = Renewal.prototype;
-			t.mock.method(Renewal.prototype, "acknowledge", function (this: Renewal, _sent: number, fields: Fields) {
-				acknowledge.call(this, now(), fields);
+			const { start } = Renewal.prototype;
+			t.mock.method(Renewal.prototype, "start", function (this: Renewal, ...[, ...rest]: Parameters<typeof start>) {
+				return start.call(this, now(), ...rest);
 			});
 		},
 		"a renewal"(t: TestContext, now: () => number) {
-			// eslint-disable-next-line @typescript-eslint/unbound-method -- it is called with a renewal
-			const { apply } = Renewal.prototype;
-			t.mock.method(Renewal.prototype, "apply", function (this: Renewal, news: News) {
+			// eslint-disable-next-line @typescript-eslint/unbound-method -- it is called with a registration
+			const { apply } = Registration.prototype;
+			t.mock.method(Registration.prototype, "apply", function (this: Registration, news: News) {
 				apply.call(this, news.kind === "renewed" ? { ...news, sent: now() } : news);
 			});
 		},

@@ -4,7 +4,8 @@
 // 1. `#step` runs on the keeper's timer, and finds the leases that are due (schedule.ts).
 // 2. `#send` puts them into one request (request.ts), for the node that has renewed last
 //    (node-choice.ts).
-// 3. Each result becomes news for its lease (renewal.ts), which extends or ends its validity.
+// 3. Each result becomes news for its lease (registration.ts), which records it (results.ts). That
+//    extends the validity, or lets renewal.ts end it.
 //
 // Leases share requests, but never a time limit. A request is one attempt, and is never retried. A
 // lease is simply due again if no response has renewed it in time.
@@ -164,6 +165,7 @@ export class Keeper {
 		const pauseScale = this.#pauseScale();
 		let isAnyDue = false;
 		for (const schedule of this.#schedules.values()) {
+			schedule.lease.refresh?.(now);
 			schedule.timeLeft = schedule.lease.timeLeft(now);
 			if (schedule.timeLeft <= 0) this.#schedules.delete(schedule.lease);
 			else isAnyDue ||= schedule.dueAt(pauseScale) <= now;

@@ -25,6 +25,8 @@ export type News =
 export interface Renewable {
 	readonly subject: Subject;
 	readonly timing: Readonly<Timing>;
+	/** Brings it up to date at the start of the keeper's step. */
+	refresh?(now: number): void;
 	/** Returns how long the keeper has to renew it, or 0 if it needs no more renewals. */
 	timeLeft(now: number): number;
 	apply(news: News): void;

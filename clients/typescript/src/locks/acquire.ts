@@ -193,7 +193,7 @@ class Acquisition {
 			...requestFieldsOf(options),
 		};
 
-		const expectedTTL = session?.renewal.timing.ttl ?? ttl ?? DEFAULT_TTL;
+		const expectedTTL = session?.renewal.validity.timing.ttl ?? ttl ?? DEFAULT_TTL;
 		this.#waiting = new Waiting(core.platform, expectedTTL, wait);
 		this.#key = checkedKey(options.key) ?? makeKey(core.platform);
 		this.#isCallersKey = options.key !== undefined;
@@ -297,7 +297,7 @@ class Acquisition {
 			await this.#core.clusterCheck.check(from);
 			if (session) {
 				session.check();
-				lease.renewal.joinSession();
+				lease.renewal.joinSession(lease.token);
 			} else {
 				await lease.keep(sent, fields, signal, this.#maxHold);
 			}

@@ -50,9 +50,8 @@ export abstract class Kept {
 		maxHold: number,
 	): Promise<void> {
 		const { renewal, validity } = this;
-		renewal.acknowledge(sent, grant);
-		return renewal.start(signal, maxHold, {
-			unreleased: () => (this.needsRelease() && !validity.endReason() ? validity.what : undefined),
+		return renewal.start(sent, grant, signal, maxHold, {
+			unreleased: () => (this.needsRelease() && !validity.detectEnd() ? validity.what : undefined),
 			onOrderlyExit: () => this.onOrderlyExit(),
 			finish: (why) => renewal.finish(why),
 		});
@@ -75,31 +74,32 @@ export abstract class Kept {
 	 * are called at such a read, or else when the event loop runs again.
 	 */
 	get signal(): AbortSignal {
-		return checkOnRead(this.validity.signal, () => this.validity.endReason());
+		return checkOnRead(this.validity.signal, () => this.validity.detectEnd());
 	}
 
 	/** Returns a signal for the work, which also aborts when the caller's does. @internal */
 	signalWith(other: AbortSignal | undefined): ReturnType<typeof either> {
 		const both = either(other, this.signal);
-		checkOnRead(both.signal, () => this.validity.endReason());
+		checkOnRead(both.signal, () => this.validity.detectEnd());
 		return both;
 	}
 
 	/** Whether the lease is valid now. This sends no request. */
 	get held(): boolean {
-		return this.validity.endReason() === undefined;
+		return this.validity.detectEnd() === undefined;
 	}
 
 	/** The milliseconds until the lease ends if no renewal succeeds; 0 if it has ended. */
 	get remainingMs(): number {
-		return this.validity.remaining();
+		return this.validity.detectEnd() ? 0 : this.validity.remaining();
 	}
 
 	/**
 	 * Throws if the lease has ended. It sends no request, so call it before each protected step.
 	 */
 	check(): void {
-		this.validity.check();
+		const endReason = this.validity.detectEnd();
+		if (endReason) throw endReason;
 	}
 }
 
@@ -264,10 +264,10 @@ export class Lease extends Held {
 		const token = fields.number("token");
 
 		const what = `${describe(names)}, token ${token}`;
-		const membership = session && { session: session.renewal, token };
-		super(core, new Renewal(core, what, { lock: names[0] ?? "", key }, membership), isCallersKey);
+		const subject = { lock: names[0] ?? "", key };
+		super(core, new Renewal(core, what, subject, session?.renewal), isCallersKey);
 
-		this.renewal.onAsked = grant.onAsked;
+		this.renewal.results.listeners.onAsked = grant.onAsked;
 		this.names = names;
 		this.token = token;
 		this.waitedMs = fields.ms("waited");
@@ -323,7 +323,8 @@ export class Lease extends Held {
 
 	/** The pending request to release the lock, as of the last renewal. */
 	get asked(): Ask | undefined {
-		return this.renewal.asked;
+		this.renewal.registration.receiveNews();
+		return this.renewal.results.asked;
 	}
 
 	/**
@@ -339,17 +340,17 @@ export class Lease extends Held {
 	async handOver(to: string): Promise<void> {
 		this.check();
 
-		const retryPolicy = this.core.retryPolicy((this.#session?.renewal ?? this.renewal).timing.ttl);
+		const { ttl } = (this.#session?.renewal ?? this.renewal).validity.timing;
 		const request: Request = {
 			method: "POST",
 			path: `${lockPath(this.name)}/handover`,
 			body: { key: this.#key, to },
 			needsLease: true,
-			...retryPolicy,
+			...this.core.retryPolicy(ttl),
 			accept: isReleased,
 		};
 
-		this.renewal.handingOver = true;
+		this.renewal.beginHandover();
 		const result = await this.core.call(request);
 		if (result.kind === "success" || endedByEarlierAttempt(result)) {
 			this.markEnded();
@@ -358,9 +359,9 @@ export class Lease extends Held {
 		}
 
 		if (result.kind === "rejected" && meansLost(result.problem)) {
-			this.renewal.apply({ kind: "lost", problem: result.problem });
+			this.renewal.registration.apply({ kind: "lost", problem: result.problem });
 		}
-		this.renewal.handingOver = false;
+		this.renewal.endHandover();
 
 		// An attempt without a response may have found a successor, or may still find one.
 		if (this.held && result.mayHaveApplied) {

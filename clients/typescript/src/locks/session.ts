@@ -54,7 +54,7 @@ export class Session extends Held {
 	constructor(core: RenewingCore, id: string, isCallersKey: boolean) {
 		super(core, new Renewal(core, "the session", { session: id }), isCallersKey);
 
-		this.renewal.onRenewed = () => void this.#unconfirmed.retry(this.signal);
+		this.renewal.results.listeners.onRenewed = () => void this.#unconfirmed.retry(this.signal);
 		this.#id = id;
 		this.#isCallersKey = isCallersKey;
 	}

@@ -41,6 +41,7 @@ export class Claim extends Kept {
 	/** Unset until the function starts, so that the client's own checks before that do not count. */
 	#heard: Heard | undefined;
 	#hasSucceeded = false;
+	#isReporting = false;
 
 	/** @internal */
 	constructor(core: RenewingCore, name: string, key: string, fields: Fields, isCallersKey: boolean) {
@@ -83,7 +84,7 @@ export class Claim extends Kept {
 
 	/** Returns why the claim has ended, if it has, and records that the function learns of that. */
 	#showEnd(): Error | undefined {
-		const reason = this.validity.endReason();
+		const reason = this.validity.detectEnd();
 		this.#heard?.addEnd(reason);
 		return reason;
 	}
@@ -101,9 +102,9 @@ export class Claim extends Kept {
 	 */
 	async perform(work: Work, source: AbortSignal): Promise<unknown> {
 		const heard = new Heard();
-		const signal = heard.signalFor(work, source, () => this.validity.endReason());
+		const signal = heard.signalFor(work, source, () => this.validity.detectEnd());
 		this.#heard = heard;
-		this.renewal.isWorking = true;
+		this.renewal.beginWork();
 
 		const result = await work(this, signal);
 		heard.throwIfToldToStop();
@@ -122,14 +123,14 @@ export class Claim extends Kept {
 	async progress(text: string): Promise<void> {
 		this.check();
 
-		const result = await renewAlone(this.core, this.renewal.subject, {
-			uselessAfter: this.renewal.timing.validUntil,
+		const result = await renewAlone(this.core, this.renewal.registration.subject, {
+			uselessAfter: this.validity.timing.validUntil,
 			signal: super.signal,
 			fields: { progress: clip(text) },
 		});
 
 		// Once the final report has begun, it may be what ended the claim. Only its response tells.
-		if (result.kind === "rejected" && meansLost(result.problem) && !this.renewal.isReporting) {
+		if (result.kind === "rejected" && meansLost(result.problem) && !this.#isReporting) {
 			this.renewal.finish(rejectionOf(`${describeTask(this.name)} is lost`, result.problem));
 		}
 		if (result.kind !== "success") {
@@ -151,8 +152,8 @@ export class Claim extends Kept {
 		try {
 			for (;;) {
 				both.signal.throwIfAborted();
-				const result = await renewAlone(this.core, this.renewal.subject, {
-					uselessAfter: this.renewal.timing.validUntil,
+				const result = await renewAlone(this.core, this.renewal.registration.subject, {
+					uselessAfter: this.validity.timing.validUntil,
 					signal: both.signal,
 					fields: { start: true },
 				});
@@ -193,7 +194,7 @@ export class Claim extends Kept {
 
 	/** Even a client that retries for ever gives up a report, because its claim is still renewed. */
 	#usualRetryTimeout(): number {
-		const { ttl } = this.renewal.timing;
+		const { ttl } = this.validity.timing;
 		const { retryTimeout } = this.core.retryPolicy(ttl);
 		return retryTimeout < Infinity ? retryTimeout : Math.max(ttl, DEFAULT_TTL);
 	}
@@ -216,9 +217,10 @@ export class Claim extends Kept {
 		};
 
 		this.renewal.beginReport();
+		this.#isReporting = true;
 		const unregister = this.core.sendReportAtShutdown(request);
 		try {
-			const authRetryTimeout = this.renewal.timing.ttl;
+			const authRetryTimeout = this.validity.timing.ttl;
 			return await this.core.call({ ...request, ...limits, authRetryTimeout, lane: "release" });
 		} finally {
 			unregister();
@@ -233,7 +235,7 @@ export class Claim extends Kept {
 	/** Gives up the claim of a page that is closing. The attempt then counts as lost. @internal */
 	protected override onOrderlyExit(): void {
 		if (this.#isCallersKey) return;
-		if (this.renewal.isReporting) return; // the release could overtake the report
+		if (this.#isReporting) return; // the release could overtake the report
 
 		this.renewal.release();
 		void this.core.sendRelease({ ...releaseClaimRequest(this.#key), atUnload: true });

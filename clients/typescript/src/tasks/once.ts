@@ -50,7 +50,7 @@ export async function once(
 	if (!(claim instanceof Claim)) return claim;
 
 	// Other work may have blocked the event loop since the grant, and the claim ended meanwhile.
-	const lost = claim.validity.endReason();
+	const lost = claim.validity.detectEnd();
 	if (lost) {
 		// The report is not sent in the background, because the caller may exit.
 		if (!options.key) await claim.fail({ error: ABANDONED });
