@@ -1,7 +1,7 @@
 // Tests the renewal thread, in programs that block their event loop until the test resumes them.
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
-import { once } from "node:events";
+import { EventEmitter, once } from "node:events";
 import { copyFileSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
@@ -80,13 +80,13 @@ const GRANT = { status: 200, token: 1, ttl: TTL / 1000, expires_in: TTL / 1000 }
 const GRANTED = JSON.stringify({ results: [GRANT] });
 
 /** Starts a server that grants and releases every lock, and passes each renewal to `onRenewal`. */
-async function startStub(t: TestContext, onRenewal: (response: ServerResponse, body: string) => void) {
+async function startStub(t: TestContext, onRenewal: (response: ServerResponse, body: string) => void, grant = GRANT) {
 	const connections: Socket[] = [];
 	const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
 		void text(request).then((body) => {
 			const { key } = JSON.parse(body || "{}") as { key?: string };
 			if (request.url === "/v1/renew") onRenewal(response, body);
-			else response.end(JSON.stringify({ ...GRANT, key, released: true, cluster_id: "c" }));
+			else response.end(JSON.stringify({ ...grant, key, released: true, cluster_id: "c" }));
 		});
 	});
 	server.on("connection", (socket) => connections.push(socket));
@@ -114,6 +114,25 @@ describe("the renewal thread", { ...needsServer, concurrency: 4 }, () => {
 		await program.says([true, true, true, true, true]);
 		assert.equal(await program.stderr, "");
 		await server.assertNoExpiry();
+	});
+
+	it("follows a TTL that is shortened while the event loop is blocked", async (t) => {
+		const renewals = new EventEmitter();
+		const stub = await startStub(t, (response) => {
+			response.end(GRANTED);
+			renewals.emit("renewal");
+		}, { ...GRANT, ttl: 60, expires_in: 60 });
+		const program = new Program(stub, `
+			const lease = await new Client().lock("a", { ttl: "60s" });
+			block();
+			say([lease.held, lease.remainingMs < ${TTL}]);
+			await lease.release();`);
+
+		await program.says("blocking");
+		for (let i = 0; i < 2; i++) await once(renewals, "renewal");
+		program.resume();
+
+		await program.says([true, true]);
 	});
 
 	it("tells blocked code of a force-release and of a request to release", async () => {

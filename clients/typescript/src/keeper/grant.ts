@@ -23,7 +23,7 @@ export function recordGrant(core: Core, validity: Validity, sent: number, grant:
 	const { timing, what } = validity;
 	timing.ttl = grant.ms("ttl");
 	timing.margin = core.settings.margin ?? Math.min(timing.ttl / 20, 500);
-	timing.validUntil = deadlineOf(sent, grant, timing.margin);
+	timing.validUntil = deadlineOf(sent, grant.ms("expires_in"), timing.margin);
 
 	// A retry may fetch an older grant, whose first renewal is due that much sooner.
 	timing.renewedAt = sent - Math.max(timing.ttl - grant.ms("expires_in"), 0);

@@ -91,7 +91,7 @@ export class Registration implements Renewable, DelegatedLease {
 		if (this.#lease.isStopped) return;
 
 		this.receiveNews();
-		this.#lease.results.record(news);
+		this.#record(news);
 		if (news.kind === "renewed") this.#delegation?.update();
 		if (news.kind === "lost") this.defer(() => void this.#lease.validity.detectEnd());
 	}
@@ -109,7 +109,17 @@ export class Registration implements Renewable, DelegatedLease {
 	}
 
 	#takeNews(): void {
-		for (const news of this.#delegation?.takeNews() ?? []) this.#lease.results.record(news);
+		for (const news of this.#delegation?.takeNews() ?? []) this.#record(news);
+	}
+
+	#record(news: News): void {
+		const { ttl } = this.timing;
+		this.#lease.results.record(news);
+		if (this.timing.ttl >= ttl) return;
+
+		// The timers are set for the longer TTL.
+		this.#core.keeper.update(this);
+		this.defer(() => this.#lease.validity.checkDeadline());
 	}
 
 	/** Runs code that may call the application, once the caller has finished its own work. */

@@ -64,7 +64,8 @@ export class Schedule {
 	/** Returns when this share of the pause and of the wait is over. */
 	#after(share: number, pauseScale: number): number {
 		const { ttl, renewedAt, isConfirmed } = this.lease.timing;
-		const waitEnds = this.#waitsSince + this.#wait * share;
+		// The TTL may have been shortened since the request.
+		const waitEnds = this.#waitsSince + Math.min(this.#wait, ttl / 4) * share;
 		if (renewedAt === this.#renewedBefore) return waitEnds;
 
 		const pause = isConfirmed ? ttl / 3 : Math.min(ttl / 3, MAX_FIRST_PAUSE);
