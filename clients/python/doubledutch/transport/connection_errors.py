@@ -23,7 +23,7 @@ CERTIFICATE_ALERTS = {
 def describe_failure(endpoint: Endpoint, error: Exception, sent: bool) -> TransportFailure:
     """Describes a failed attempt. `sent` is true if any part of the request may have been sent."""
     if isinstance(error, TimeoutError):
-        return TransportFailure(f"timed out waiting for {endpoint}", sent)
+        return TransportFailure(f"timed out waiting for {endpoint}", sent, is_timeout=True)
 
     # These are errors of configuration, which a retry would meet again.
     if isinstance(error, ssl.SSLCertVerificationError):
