@@ -1,8 +1,11 @@
 """Tests the keeper's own pool of connections. The conformance suite has the rest of the rule."""
 
+import asyncio
+import contextlib
 from dataclasses import replace
 from unittest import mock
 
+from doubledutch.aio import transport as aio_transport
 from doubledutch.call import protocol
 from doubledutch.transport import transport
 from doubledutch.transport.wire import Endpoint, Request, TransportFailure
@@ -50,6 +53,23 @@ class PoolTest(FakeCase):
             reply = Background(lambda: self.transport.send(self.endpoint, request, 10 * TIMEOUT)).result()
         self.assertIsInstance(reply, TransportFailure)
         self.assertEqual((len(self.server.received), any(self.transport._idle.values())), (2, False))
+
+    def test_only_the_application_resends_after_a_connection_breaks(self) -> None:
+        async def send_in_loop(request: Request) -> None:
+            with contextlib.closing(aio_transport.Transport(mock.Mock())) as in_loop:
+                await in_loop.send(self.endpoint, OTHER, TIMEOUT)
+                await in_loop.send(self.endpoint, request, TIMEOUT)
+
+        def send_in_thread(request: Request) -> None:
+            self.send(OTHER)
+            self.send(request)
+
+        for client, send in ("threads", send_in_thread), ("asyncio", lambda request: asyncio.run(send_in_loop(request))):
+            for for_keeper, copies in (True, 1), (False, 2):
+                with self.subTest(client, for_keeper=for_keeper):
+                    self.server.received.clear()
+                    send(replace(RENEW, path="/broken", for_keeper=for_keeper))
+                    self.assertEqual([received.path for received in self.server.received], ["/other"] + ["/broken"] * copies)
 
     def test_failure_of_another_request_spares_it(self) -> None:
         first = self.send(RENEW)
