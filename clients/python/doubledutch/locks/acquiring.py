@@ -19,7 +19,8 @@ from typing import Any
 
 from ..call import protocol
 from ..call.cluster_check import check_cluster
-from ..call.flow import CLEANUP_TIMEOUT, CallResult, Flow, Settings, WaitWindow, call, notify, sleep_until
+from ..call.deadlines import Limits, WaitWindow
+from ..call.flow import CLEANUP_TIMEOUT, CallResult, Flow, Settings, call, notify, sleep_until
 from ..call.protocol import Target
 from ..call.runner import Stopped
 from ..errors import Deadlock, Held, LeaseLost, Problem, Refused, Unavailable, Unknown
@@ -98,16 +99,8 @@ class Acquisition:
         """Sends one of its requests. Once the server has accepted it, it retries as a holder does."""
         ttl = self.ttl if self.established else 0.0
         retry_timeout = self.retry_timeout or settings.established_timeout(ttl)
-        return call(
-            settings,
-            request,
-            retry_timeout,
-            settings.try_timeout,
-            poll=poll,
-            window=window,
-            auth_retry_timeout=ttl,
-            must_end=self.is_stopped,
-        )
+        limits = Limits(retry_timeout, settings.try_timeout, poll=poll, window=window, auth_retry_timeout=ttl)
+        return call(settings, request, limits, must_end=self.is_stopped)
 
     def lane(self, settings: Settings) -> Lane:
         """Returns the lane of its next poll. A short wait must not be used up behind long ones."""
@@ -296,7 +289,7 @@ def open_session(settings: Settings, session: str, ttl: float, owner: str, metad
     """Opens a session, renewing it first if the response was slow."""
     request = protocol.open_session(session, ttl, owner, metadata)
     for tries in range(1, MAX_TRIES + 1):
-        result = yield from call(settings, request, settings.retry_timeout, settings.try_timeout)
+        result = yield from call(settings, request)
         if result.problem is not None:
             raise Refused(result.problem)
         yield from check_cluster(settings, result.endpoint)

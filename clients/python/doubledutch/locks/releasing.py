@@ -13,7 +13,8 @@ import math
 from collections.abc import Callable
 
 from ..call import protocol
-from ..call.flow import CLEANUP_TIMEOUT, MIN_ATTEMPT_TIMEOUT, CallResult, Flow, Settings, call, sleep_until
+from ..call.deadlines import MIN_ATTEMPT_TIMEOUT, Limits
+from ..call.flow import CLEANUP_TIMEOUT, CallResult, Flow, Settings, call, sleep_until
 from ..errors import LeaseLost, Refused, Unavailable
 from ..keeper.validity import Validity
 from ..transport.wire import Request
@@ -39,15 +40,14 @@ def send_release(
     If the server rejects the reported usage, the lock is released without it. Otherwise the lock
     would stay held until its TTL expired.
     """
-    result = yield from call(
-        settings, request, retry_timeout, timeout, auth_retry_timeout=retry_timeout, queue_deadline=queue_deadline
-    )
+    limits = Limits(retry_timeout, timeout, auth_retry_timeout=retry_timeout, queue_deadline=queue_deadline)
+    result = yield from call(settings, request, limits)
     without_usage = protocol.without_used(request)
     if without_usage is None or result.problem is None or protocol.means_ended(result.problem):
         return result
 
     log.warning("releasing without the usage report, which the server rejected: %s", result.problem)
-    return (yield from call(settings, without_usage, retry_timeout, timeout, queue_deadline=queue_deadline))
+    return (yield from call(settings, without_usage, Limits(retry_timeout, timeout, queue_deadline=queue_deadline)))
 
 
 def try_release(settings: Settings, request: Request, within: float, timeout: float | None = None) -> Flow[bool]:
@@ -140,7 +140,7 @@ def release_key(settings: Settings, key: str) -> Flow[bool]:
     request = protocol.release(check_key(key))
     for pause in (0.0, *CLEANUP_PAUSES):
         yield from sleep_until(settings, settings.clock() + pause)
-        result = yield from call(settings, request, settings.retry_timeout, settings.try_timeout)
+        result = yield from call(settings, request)
         problem = result.problem
         if problem is None:
             return True
