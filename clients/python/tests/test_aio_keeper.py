@@ -37,7 +37,7 @@ def renewals(server: FakeServer) -> list[Received]:
 
 def schedule_of(held: Any) -> Any:
     """Returns what the keeper in the timer thread knows about a lease of either client, or None."""
-    keeper = held._renewer._keeper if held._loop is None else held._renewer._in_thread
+    keeper = held._registration._keeper if held._loop is None else held._registration._in_thread
     return keeper._schedules.get(held._renewal)
 
 

@@ -11,7 +11,7 @@ from unittest import mock
 from doubledutch.call import protocol
 from doubledutch.call.flow import Send
 from doubledutch.errors import Problem
-from doubledutch.keeper.renewing import Renewal
+from doubledutch.keeper.renewal import Renewal
 from doubledutch.keeper.schedule import Schedule
 from doubledutch.keeper.sessions import SessionLock, SessionReview, start_reviews
 from doubledutch.keeper.validity import Validity

@@ -101,7 +101,7 @@ def on_lost(_):
 schedule = doubledutch.keeper.schedule
 schedule.RENEW_AFTER = schedule.MAX_FIRST_DELAY = math.inf  # a request that ends after the patch prints a KeyError
 lease = dd.lock("before", on_lost=on_lost)
-keeper = lease._renewer._keeper
+keeper = lease._registration._keeper
 import gevent.monkey
 gevent.monkey.patch_all()
 dd.lock("after").release()  # leaves a connection that only this thread can use

@@ -11,7 +11,7 @@ from doubledutch import Client
 from doubledutch.call import protocol
 from doubledutch.call.flow import Send, sleep_until
 from doubledutch.errors import Unavailable
-from doubledutch.keeper.renewing import Renewal
+from doubledutch.keeper.renewal import Renewal
 from doubledutch.keeper.sessions import SessionLock, SessionReview
 from doubledutch.keeper.validity import Validity
 from doubledutch.tasks import tasks

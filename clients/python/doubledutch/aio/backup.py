@@ -18,7 +18,7 @@ from ..call.flow import MAX_SLEEP, Flow
 from ..call.runner import Runner as BlockingRunner
 from ..call.runner import threads_are_greenlets
 from ..keeper.keeper import Keeper
-from ..keeper.renewing import Renewal
+from ..keeper.renewal import Renewal
 from ..keeper.schedule import usual_pause
 from ..keeper.thread import keeper_of
 from ..values.interruptions import is_interruption

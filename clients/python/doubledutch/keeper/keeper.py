@@ -4,7 +4,7 @@ This package calls sessions and task claims leases too. One renewal takes this p
 
 1. `Keeper.step` runs on a timer, and finds the leases that are due (schedule.py).
 2. It puts them into one POST /v1/renew (request.py), for the node that has renewed last (nodes.py).
-3. Each result extends or ends the validity of its lease (renewing.py).
+3. Each result extends or ends the validity of its lease (renewal.py).
 
 Leases share requests, but never a time limit. A request is one attempt, and is never retried. A
 lease is simply due again if no response has renewed it in time.
@@ -25,7 +25,7 @@ from ..call.flow import MAX_SLEEP, CloseIdle, Flow, Settings, Spawn
 from ..call.outcomes import Outcome
 from ..values.safe_log import log
 from .nodes import NodeChoice
-from .renewing import Renewal
+from .renewal import Renewal
 from .request import RenewRequest, split
 from .schedule import JOIN_SHARE, Schedule, usual_pause
 from .sessions import start_reviews

@@ -16,7 +16,7 @@ arrives, it is sent after 0, 3, 6, 9, 11.75 and 13.8 s, and in the end every 1.5
 import math
 from dataclasses import dataclass, field
 
-from .renewing import Renewal
+from .renewal import Renewal
 
 RENEW_AFTER = 1 / 3
 """A lease's pause, as a share of its TTL."""

@@ -10,7 +10,7 @@ from ..call.protocol import Json
 from ..errors import LeaseLost, Problem
 from ..exit.cleanup import Resource
 from ..exit.unfinished import Baseline, Work
-from ..keeper.renewing import Renewal
+from ..keeper.renewal import Renewal
 from ..keeper.validity import Validity
 from ..transport import hooks
 from ..transport.wire import Request

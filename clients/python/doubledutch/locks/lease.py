@@ -14,8 +14,8 @@ from ..call.runner import Runner, notify_in_thread
 from ..errors import DoubleDutchError, Held, Refused, TaskBusy, Unavailable
 from ..exit import cleanup, signals
 from ..exit.cleanup import Resource
-from ..keeper.renewer import Renewer
 from ..keeper.sessions import SessionLock, SessionReview
+from ..keeper.thread_registration import ThreadRegistration
 from ..keeper.validity import Validity
 from ..transport.wire import Request
 from ..values.interruptions import is_interruption, start_thread
@@ -35,7 +35,7 @@ class ThreadedHeld(Expiring):
 
     def __init__(self, runner: Runner, what: str, validity: Validity) -> None:
         super().__init__(runner, what, validity)
-        self._renewer: Renewer | None = None
+        self._registration: ThreadRegistration | None = None
         # Acquired by the first caller that releases the lease, and never unlocked.
         self._release_started = threading.Lock()
 
@@ -61,8 +61,8 @@ class ThreadedHeld(Expiring):
         renewal = self._renewal = self._new_renewal(subject, asked)
         renewal.is_releasing = self._release_started.locked
         cleanup.register(self)
-        self._renewer = Renewer(self._runner, renewal, lost)
-        self._renewer.start()
+        self._registration = ThreadRegistration(self._runner, renewal, lost)
+        self._registration.start()
         self._announce()
 
     def _break(self, loss: Loss) -> None:
@@ -71,14 +71,14 @@ class ThreadedHeld(Expiring):
             self._log_loss()
 
     def _lose(self, loss: Loss, timeout: float = 0.0) -> None:
-        if self._renewal is None or self._renewer is None:  # a lock in a session
+        if self._renewal is None or self._registration is None:  # a lock in a session
             self._break(loss)
             return
 
         self._renewal.note_loss()
-        self._renewer.stop()
+        self._registration.stop()
         self._validity.lose(loss.why, loss.problem)
-        self._renewer.report_loss(timeout)
+        self._registration.report_loss(timeout)
 
     @property
     def _ended(self) -> bool:
@@ -118,22 +118,22 @@ class ThreadedHeld(Expiring):
     def _mark_ended(self) -> None:
         """Marks the lease as ended.
 
-        The renewer is stopped last, so that it can finish the cleanup if this method is
+        The registration is stopped last, so that it can finish the cleanup if this method is
         interrupted.
         """
         cleanup.unregister(self)  # first, because an exit takes an ended lease for one that is being released
         self._release_started.acquire(blocking=False)
         signals.end(self._mark)
-        if self._renewer is not None:
-            self._renewer.stop()
+        if self._registration is not None:
+            self._registration.stop()
 
     def _abandon(self, within: float) -> bool:
         """Makes a best effort to finish a release or a report that an interruption or an exit has cut short."""
         if not self._validity.in_owner_process:
             return True
         self._release_started.acquire(blocking=False)
-        if self._renewer is not None:
-            self._renewer.stop()
+        if self._registration is not None:
+            self._registration.stop()
         try:
             return self._runner.run(try_release(self._runner.settings, self._last_request(), within))
         except Exception as error:
@@ -277,7 +277,7 @@ class Session(ThreadedHeld):
             self._renewal.review = SessionReview(self._renewal, self._held_locks, self._unconfirmed.retry).run
         except BaseException as error:
             try:
-                if getattr(self, "_renewer", None) is not None:
+                if getattr(self, "_registration", None) is not None:
                     self._mark_ended()
                 if not isinstance(error, Refused) or error.problem.code == DIFFERENT_CLUSTERS:
                     runner.run(clean_up(runner.settings, protocol.end_session(self.id)))

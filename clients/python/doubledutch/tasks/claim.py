@@ -9,7 +9,7 @@ from ..call.flow import CLEANUP_TIMEOUT, Flow
 from ..call.protocol import Json
 from ..errors import DoubleDutchError
 from ..exit import signals
-from ..keeper.renewing import Renewal
+from ..keeper.renewal import Renewal
 from ..locks.acquiring import AcquireResult, Acquisition
 from ..locks.held import Expiring
 from ..locks.lease import ThreadedHeld

@@ -1,14 +1,12 @@
-"""Connects a lease, a session or a task claim to the keeper, and applies the results of its renewals."""
+"""What the keeper and a holder share about one lease, and what the result of a renewal does to it."""
 
-import math
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
 from ..call import protocol
-from ..call.deadlines import Limits
-from ..call.flow import Flow, Settings, call, notify, sleep_until
-from ..errors import Problem, Refused
+from ..call.flow import Flow, Settings, notify
+from ..errors import Problem
 from ..transport.wire import Request
 from .validity import Validity
 
@@ -102,35 +100,3 @@ class Renewal:
         """
         is_working = self.is_claim and not self.is_reserved and self.report is None and not self.is_releasing()
         return is_working and not self.has_ended_on_server and self.validity.is_lost_only_by_expiry()
-
-
-def pause_before_retry(settings: Settings, validity: Validity) -> Flow[None]:
-    return sleep_until(settings, settings.clock() + min(0.5, validity.remaining() / 4 + 0.01))
-
-
-def renew_once(settings: Settings, renewal: Renewal, request: Request, doubles_until: float = -math.inf) -> Flow[bool]:
-    """Sends a task's start or progress report, which also renew. Returns False if the claim has ended.
-
-    `doubles_until` is as in `Limits`.
-
-    Raises Unavailable, Unknown, or Refused if the request is rejected for an unrelated reason, such
-    as a wrong API key.
-    """
-    # Just before the maximum holding time, the request would time out and blame the servers.
-    left = renewal.validity.remaining_without_max_hold()
-    if left <= 0:
-        return False
-
-    try_timeout = min(settings.try_timeout, left / 3)
-    limits = Limits(left, try_timeout, max_backoff=min(2.0, left / 10), auth_retry_timeout=left, doubles_until=doubles_until)
-    result = yield from call(settings, request, limits)
-
-    if result.problem is None:
-        protocol.lease_of(result.fields)  # raises unless the response is from DoubleDutch
-        return renewal.extend(result.sent, result.fields)
-    if not protocol.means_ended(result.problem):
-        raise Refused(result.problem)
-
-    renewal.lose(result.problem)
-    renewal.on_lost()
-    return False

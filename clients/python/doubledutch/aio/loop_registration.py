@@ -11,12 +11,12 @@ from collections.abc import Callable
 from typing import Any
 
 from ..call.flow import notify
-from ..keeper.renewing import Renewal
+from ..keeper.renewal import Renewal
 from .runner import Runner
 
 
-class Renewer:
-    """Renews one lease. Its methods are for the application's loop, unless they say otherwise."""
+class LoopRegistration:
+    """One lease's place in both keepers. Its methods are for the application's loop, unless they say otherwise."""
 
     def __init__(self, runner: Runner, renewal: Renewal, on_lost: Callable[[], object]) -> None:
         """Starts renewing. `on_lost` is called in the running loop if the lease is lost before `stop`."""

@@ -6,12 +6,12 @@ from collections.abc import Callable
 
 from ..call.runner import Runner, notify_in_thread, sockets_are_thread_bound
 from ..values.safe_log import log
-from .renewing import Renewal
+from .renewal import Renewal
 from .thread import keeper_of
 
 
-class Renewer:
-    """Renews one lease from `start` to `stop`."""
+class ThreadRegistration:
+    """One lease's place in the keeper of the timer thread, from `start` to `stop`."""
 
     def __init__(self, runner: Runner, renewal: Renewal, on_lost: Callable[[], object]) -> None:
         """`on_lost` is called in another thread if the lease is lost before `stop`."""
@@ -39,7 +39,7 @@ class Renewer:
             return
 
         if self._is_reported.acquire(blocking=False):
-            notify_in_thread(Renewer._call_on_lost, self)
+            notify_in_thread(ThreadRegistration._call_on_lost, self)
         if timeout and self._is_unfinished.acquire(timeout=timeout):
             self._is_unfinished.release()
 
