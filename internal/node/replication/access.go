@@ -20,6 +20,8 @@ import (
 //     confirmed change.
 //  3. Such a node may be elected, and then forwards nothing. A leader therefore also rejects its own
 //     commands if their version is older than the one with which its term started.
+//  4. A change can overtake a bulk request that waits for its turn (bulk.go). That request is then
+//     rejected when its turn comes.
 
 // AccessTopic is the topic of the messages that HandleAccessChange expects. A message consists of
 // two varints: the version of the access tokens, and the log index to wait for. An index of 0

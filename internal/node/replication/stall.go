@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
+	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
 )
 
 const (
@@ -17,10 +18,15 @@ const (
 	processPauseGap = time.Second
 )
 
-var errStalled = fmt.Errorf("the Raft log has made no progress for %v", cluster.RequestTimeout)
+var (
+	errStalled         = fmt.Errorf("the Raft log has made no progress for %v", cluster.RequestTimeout)
+	errRejectedInStall = fmt.Errorf("%w: %w", nodeerr.ErrUnavailable, errStalled)
+)
 
 // stallDetector gives up all requests when the oldest has been queued or in flight for longer than
 // cluster.RequestTimeout. It replaces a timer for each request.
+//
+// A bulk request that waits for its turn is no sign of a stall, so it times out alone (bulk.go).
 type stallDetector struct {
 	queue   *queue
 	stalled atomic.Bool
@@ -82,5 +88,9 @@ func (s *stallDetector) check() {
 			req.giveUp()
 		}
 		s.queue.giveUpAll()
+	}
+
+	if now-s.runningSince > maxBulkWait {
+		s.queue.expireWaiting(now - maxBulkWait)
 	}
 }
