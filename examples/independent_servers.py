@@ -7,12 +7,14 @@ import requests
 
 SERVERS = ["http://127.0.0.1:7331", "http://127.0.0.1:7332", "http://127.0.0.1:7333"]
 
+session = requests.Session()  # reuses connections, which cost a server far more than requests do
 
-def get_lock(name, ttl=30):
-    """Return the server and the lock key, or None if the lock is held on that server."""
+
+def get_lock(name, ttl=30, wait=0):
+    """Return the server and the lock key, or None if the lock is still held there after `wait` seconds."""
     for server in SERVERS:
         try:
-            response = requests.get(f"{server}/getLock/{name}/{ttl}", timeout=5)
+            response = session.get(f"{server}/getLock/{name}/{ttl}?timeout={wait}", timeout=wait + 5)
             response.raise_for_status()
         except requests.RequestException:
             continue  # unreachable or failing: try the next server
@@ -23,6 +25,6 @@ def get_lock(name, ttl=30):
 def release_lock(name, server, key):
     """Return whether the lock was released. An unreachable server counts as a lost lock."""
     try:
-        return requests.get(f"{server}/releaseLock/{name}/{key}", timeout=5).text == "released"
+        return session.get(f"{server}/releaseLock/{name}/{key}", timeout=5).text == "released"
     except requests.RequestException:
         return False
