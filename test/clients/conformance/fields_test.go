@@ -12,6 +12,7 @@ var expectations = []string{"want", "says", "within", "lasts", "permits", "block
 var runnerFields = map[string][]string{
 	"rival":      {"name", "wait"},
 	"break":      {"name", "now"},
+	"change_ttl": {"name", "key", "ttl"},
 	"complete":   {"name", "key"},
 	"fail":       {"name", "key"},
 	"forget":     {"name", "now"},

@@ -133,6 +133,25 @@
     - {op: pause, after: 3}
     - {op: check, lease: l}
 
+# Another holder of the lock key shortens the TTL just before the first renewal arrives, after about 7 s. A
+# client that ignored the new TTL would send the next one too late, and trust the lease for 21 s.
+- name: shortened TTL is adopted
+  expires: true
+  idle: true
+  timed: true
+  steps:
+    - {op: fault, kind: hold, path: /v1/renew, times: 1}
+    - {op: acquire, lock: $a, key: "{key}", ttl: 21, lease: l}
+    - {op: fault_over}
+    - {op: change_ttl, name: $a, key: "{key}", ttl: 4}
+    - {op: resume}
+    - {op: pause, after: 4.5}
+    - {op: rival, name: $a, want: held}
+    - {op: check, lease: l}
+    - {op: fault, kind: silent, path: /v1/renew}
+    - {op: rival, name: $a, wait: 30}
+    - {op: check, lease: l, want: lost}
+
 # Both leases have the same fencing token, which the session's listing therefore still has.
 - name: reentrant lease hides no force-release
   idle: true
