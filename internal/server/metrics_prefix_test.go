@@ -64,8 +64,8 @@ func requireEvents(srv *servertest.Server, prefix string, want eventCounts) {
 	}
 }
 
-func TestEachDistinctPrefixHasFiftySeriesFromTheStart(t *testing.T) {
-	for want, prefixes := range map[int][]string{0: nil, 50: {"web/", "web/"}, 100: {"web/", `"zoë"\`}} {
+func TestEachDistinctPrefixHasAllItsSeriesFromTheStart(t *testing.T) {
+	for want, prefixes := range map[int][]string{0: nil, 51: {"web/", "web/"}, 102: {"web/", `"zoë"\`}} {
 		synctest.Test(t, func(t *testing.T) {
 			srv := servertest.Start(t, withPrefixes(prefixes...))
 

@@ -9,7 +9,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// maxMetricsPrefixes bounds the size of a scrape. Each prefix adds 50 series.
+// maxMetricsPrefixes bounds the size of a scrape. Each prefix adds 51 series.
 const maxMetricsPrefixes = 100
 
 // noPrefix is the index for a name that has none of the prefixes.

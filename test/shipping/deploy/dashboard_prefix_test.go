@@ -65,4 +65,26 @@ func TestDashboardShowsLocksByPrefix(t *testing.T) {
 	c.await("Hold time by prefix (p99)", "web/ positive", withSign)
 	c.await("The manual's alert", "web/ positive", withSign)
 	c.await("All grants", "web/ 2", withValue) // not 6, although three nodes have applied them
+
+	c.await("Elections with a leader", "web/ 0", withValue)
+	c.doubledutch(0, "acquire", "web/leader", "--election", "--ttl", "1h")
+	c.await("Elections with a leader", "web/ 1", withValue) // not 3
+}
+
+func TestManualsAlertForAMissingLeader(t *testing.T) {
+	t.Parallel()
+	rules := fmt.Sprintf("groups: [{name: manual, rules: [{alert: MissingLeader, expr: %q}]}]",
+		printedQuery(t, "docs/operate/monitoring.md", "doubledutch_prefix_leaders"))
+	tests, err := os.ReadFile("testdata/missing_leader_test.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	dir := t.TempDir()
+	for name, text := range map[string][]byte{"rules.yaml": []byte(rules), "tests.yaml": tests} {
+		if err := os.WriteFile(filepath.Join(dir, name), text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	promtool(t, "test", "rules", filepath.Join(dir, "tests.yaml"))
 }
