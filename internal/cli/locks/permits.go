@@ -26,6 +26,14 @@ func (p *permitsResponse) String() string {
 	return cmdutil.Plural(max(1, p.Take), "permit")
 }
 
+// modeCell returns the MODE cell of a lease or waiter: its permits if its lock has any, or else mode.
+func (p *permitsResponse) modeCell(mode string, hasPermits bool) string {
+	if hasPermits {
+		return p.String()
+	}
+	return cmdutil.Cell(mode)
+}
+
 // hasPermits reports whether the lock is a semaphore or a rate limit.
 func (l *lockResponse) hasPermits() bool { return l.Slots > 0 || l.Limited }
 
