@@ -38,11 +38,15 @@ func (s *Server) portConns() []*service.Conn {
 
 	var conns []*service.Conn
 	for _, port := range ports {
-		port.mu.Lock()
-		conns = slices.AppendSeq(conns, maps.Keys(port.conns))
-		port.mu.Unlock()
+		conns = append(conns, port.openConns()...)
 	}
 	return conns
+}
+
+func (p *openPort) openConns() []*service.Conn {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Collect(maps.Keys(p.conns))
 }
 
 var tokenConnections = desc("token_connections", "Number of open Redis and MySQL connections of an access token.", "token")

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -17,6 +18,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	"github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
+	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 	"github.com/doubledutch-lock/doubledutch/test/support/memnet"
 	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
@@ -76,10 +78,12 @@ func (c *jobCluster) start(names ...string) {
 func (c *jobCluster) open(name string) (err error) {
 	member := c.members[name]
 	logger := slog.New(slog.DiscardHandler)
+	metrics := server.NewMetrics()
 	member.node = node.New(node.Config{
 		Dir:        name,
 		Simulation: c.disks,
 		Logger:     logger,
+		Observer:   metrics,
 		Cluster: &node.Cluster{
 			Name:    name,
 			Members: map[string]string{"n1": "n1", "n2": "n2", "n3": "n3"},
@@ -87,7 +91,16 @@ func (c *jobCluster) open(name string) (err error) {
 		},
 	})
 
-	config := server.Config{Backend: member.node, Peers: member.node, Logger: logger, Listen: "127.0.0.1:0", ListenFunc: new(memnet.Network).Listen}
+	config := server.Config{
+		Backend:         member.node,
+		Peers:           member.node,
+		Logger:          logger,
+		Listen:          "127.0.0.1:0",
+		ListenFunc:      new(memnet.Network).Listen,
+		APIKey:          servertest.CanaryAPIKey,
+		Metrics:         metrics,
+		MetricsPrefixes: []string{"outbox"},
+	}
 	if member.server, err = server.New(config); err != nil {
 		return err
 	}
@@ -115,17 +128,27 @@ func (c *jobCluster) restart(names ...string) {
 	c.start(names...)
 }
 
-func (c *jobCluster) request(name, method, path, body string, into any) {
+// send sends a request to a node, expects status 200, and returns the body. The headers are pairs of
+// name and value, and may replace the API key.
+func (c *jobCluster) send(name, method, path, body string, headers ...string) string {
 	c.t.Helper()
 	request := httptest.NewRequestWithContext(c.t.Context(), method, "http://localhost"+path, strings.NewReader(body))
 	request.Header.Set("Content-Type", "application/json")
+	for header := range slices.Chunk(slices.Concat(asAdmin, headers), 2) {
+		request.Header.Set(header[0], header[1])
+	}
 	response := httptest.NewRecorder()
 	c.members[name].server.ServeHTTP(response, request)
 
 	if response.Code != http.StatusOK {
 		c.t.Fatalf("%s %s at %s: got %d %s", method, path, name, response.Code, response.Body)
 	}
-	if err := json.Unmarshal(response.Body.Bytes(), into); err != nil {
+	return response.Body.String()
+}
+
+func (c *jobCluster) request(name, method, path, body string, into any) {
+	c.t.Helper()
+	if err := json.Unmarshal([]byte(c.send(name, method, path, body)), into); err != nil {
 		c.t.Fatal(err)
 	}
 }

@@ -37,6 +37,10 @@ import (
 // certificate or an OIDC token, the connection may be closed when that expires.
 func (c *Conn) SetCaller(caller auth.Caller) {
 	previous := c.caller.Swap(&caller)
+	if c.LoggedIn != nil {
+		c.LoggedIn()
+	}
+
 	refreshesOwnLogin := previous != nil && previous.HasOIDCToken() && caller.HasOIDCToken()
 	if refreshesOwnLogin {
 		c.replaceExpiryTimer(nil)

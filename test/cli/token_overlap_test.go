@@ -33,6 +33,8 @@ func TestOverlapIsShownAndSurvivesApply(t *testing.T) {
 	s.client("token", "change", "web", "--keep-old", "2h").as(admin).check(exitcode.OK, "the old secret works until")
 	s.client("token", "show", "web").as(admin).check(exitcode.OK, "the old one until")
 	s.client("token", "show").as(old).check(exitcode.OK, "the old one until")
+	s.client("token", "show", "web").as(admin).check(exitcode.OK, "OLD SECRET IDLE")
+	s.client("token", "show", "web").as(admin).check(exitcode.OK, "request from ")
 	s.client("token", "ls").as(admin).check(exitcode.OK, "the old one until")
 
 	listing := s.client("token", "ls", "--json").as(admin).check(exitcode.OK, "old_secret_expires").out
@@ -94,13 +96,13 @@ func TestRestoredBackupHasTheEndOfTheOverlap(t *testing.T) {
 	t.Parallel()
 	s, admin, old := startWithWebToken(t)
 	s.client("token", "rotate", "web", "--keep-old", "1h").as(admin).check(exitcode.OK, "")
-	before := s.client("token", "show", "web", "--json").as(admin).check(exitcode.OK, "old_secret_expires").out
+	before := s.client("token", "ls", "--json").as(admin).check(exitcode.OK, "old_secret_expires").out
 	file := t.TempDir() + "/locks.backup"
 	s.client("backup", file).as(admin).check(exitcode.OK, "")
 	s.client("token", "change", "web", "--keep-old", "0").as(admin).check(exitcode.OK, "")
 
 	s = startServer(t, doubledutch(t, "--data-dir", restored(t, file)))
 
-	s.client("token", "show", "web", "--json").as(admin).check(exitcode.OK, before)
+	s.client("token", "ls", "--json").as(admin).check(exitcode.OK, before)
 	s.wantSecretWorks(old, true)
 }
