@@ -64,6 +64,8 @@ task resume nightly
 task trigger nightly
 task history nightly
 task forget migrate
+task claim hung --ttl 10m
+task stop hung --reason stuck --yes --now
 cluster status
 cluster wait
 cluster certs $DIR/certs n1 n2
