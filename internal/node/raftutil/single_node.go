@@ -11,7 +11,7 @@ import (
 
 // A single server has no other node to agree with. Raft elects it at startup and replays the log.
 // From then on the node appends entries and takes snapshots itself, in Raft's format, so that
-// neither a restart nor growing into a cluster notices the difference. See docs/adr/0022.
+// neither a restart nor growing into a cluster notices the difference. See docs/adr/0016.
 
 // singleNodeLog is the log store of a single server. It ensures that there is only one writer.
 type singleNodeLog struct {
