@@ -11,6 +11,7 @@ final class AskListener {
 	// Only a thread that holds the monitor changes these.
 	private Consumer<Ask> listener;
 	private volatile Ask pending;
+	private volatile boolean wasAsked;
 
 	AskListener(BooleanSupplier isStopped) {
 		this.isStopped = isStopped;
@@ -22,6 +23,11 @@ final class AskListener {
 		if (pending != null) Background.notifyListener(listener, pending);
 	}
 
+	/** Returns whether any request has arrived. It may have lapsed while the holder was finishing its work. */
+	boolean wasAsked() {
+		return wasAsked;
+	}
+
 	/** Records the pending release request; {@code fields} is empty if there is none. */
 	void update(JsonObject fields) {
 		Ask ask = fields.all().isEmpty() ? null : Ask.of(fields);
@@ -30,6 +36,7 @@ final class AskListener {
 		synchronized (this) {
 			boolean isNew = ask != null && (pending == null || !ask.since().equals(pending.since()));
 			pending = ask;
+			if (isNew) wasAsked = true;
 			if (isNew && listener != null && !isStopped.getAsBoolean()) Background.notifyListener(listener, ask);
 		}
 	}

@@ -1,7 +1,5 @@
 package io.github.doubledutch;
 
-import java.util.function.Consumer;
-
 /**
  * The loop of a {@link Job} that leads, by the rules in docs/clients/writing-a-client.md. It campaigns,
  * serves a {@link LeaderTerm}, and pauses.
@@ -30,11 +28,20 @@ final class ElectionLoop implements Job.Loop {
 		this.work = work;
 		context = queue.context();
 
-		Consumer<Place> applications = queue.options().onPlace;
-		queue.options().onPlace = place -> {
-			job.problem.end(); // a standby may get no other response for months
-			if (applications != null) applications.accept(place);
-		};
+		// A standby may get no other response for months, and its campaign never gives up.
+		queue.options().onQueued = this::recordQueued;
+		queue.options().onLongFailure = this::recordLongFailure;
+	}
+
+	private void recordQueued() {
+		job.status.recordTakeover();
+		context.jobs().outage.end();
+		job.reportRecovery();
+	}
+
+	private void recordLongFailure(DoubleDutchException error) {
+		if (error instanceof UnavailableException outage) job.reportOutage(outage);
+		else job.reportProblem(error);
 	}
 
 	@Override
@@ -49,6 +56,7 @@ final class ElectionLoop implements Job.Loop {
 		} else if (shouldQueue) {
 			shouldQueue = false;
 			granted = queue.acquire();
+			context.jobs().outage.end();
 		} else {
 			job.awaitPause();
 			tryToLead();
@@ -59,7 +67,8 @@ final class ElectionLoop implements Job.Loop {
 		try {
 			granted = tryNow.tryAcquire().orElse(null);
 		} catch (UnavailableException e) {
-			job.retryLater(context.jobs().outage, e);
+			job.backOff();
+			job.reportOutage(e);
 			return;
 		} catch (RefusedException e) {
 			context.jobs().outage.end();
@@ -71,7 +80,7 @@ final class ElectionLoop implements Job.Loop {
 	}
 
 	private void serveTerm() {
-		job.problem.end();
+		job.reportRecovery();
 		LeaderTerm next = new LeaderTerm(job, granted, Background.SCHEDULER);
 		term = next; // before the attempt, so that a stop either prevents the term or finds it
 

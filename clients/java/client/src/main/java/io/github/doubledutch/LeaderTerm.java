@@ -57,14 +57,20 @@ final class LeaderTerm {
 	/** Calls the work, logs how it has ended, and resigns. */
 	void serve(Work.AsLeader<?> work) {
 		boolean mayResign = false; // if the heap is too full to find out
+		Throwable failure = null;
+		job.status.beginWork(lease);
 		try {
 			Throwable error = call(work);
+			failure = error;
 			// An interrupt ends a wait such as Future.get, but not the work behind it. So the lease is left
 			// to expire, unless it is lost anyway.
 			boolean wasInterrupted = Thread.interrupted() || isInterrupt(error);
 			mayResign = !job.isAborted() && !(wasInterrupted && lease.isHeld());
-			log(error);
+			failure = failureOf(error);
+			if (failure != null) log(error);
 		} finally {
+			job.status.endWork(failure);
+
 			// Either gives the stop signal first, for whatever the work has left running.
 			if (mayResign) resign();
 			else lease.markReleased();
@@ -89,16 +95,25 @@ final class LeaderTerm {
 		}
 	}
 
-	private void log(Throwable error) {
+	/** Returns the failure of work that has thrown {@code error} or else returned. It is null for a normal end. */
+	private Throwable failureOf(Throwable error) {
 		// The work may have seen the end of its lease before the stop signal.
 		boolean hasStopped = isToldToStop || !lease.isHeld();
 		boolean onlyRepeatsStop = error == null || isInterrupt(error)
 				|| causesOf(error).anyMatch(LeaseLostException.class::isInstance);
-		if (hasStopped && onlyRepeatsStop) return;
+		if (hasStopped && onlyRepeatsStop) return null;
+		if (error != null) return error;
 
+		return lease.renewer.asks.wasAsked() ? null : new IllegalStateException(earlyReturn());
+	}
+
+	private String earlyReturn() {
+		return "the leader of " + job + " has returned before it was told to stop";
+	}
+
+	private void log(Throwable error) {
 		if (error == null) {
-			ApiClient.LOG.log(System.Logger.Level.WARNING,
-					"the leader of " + job + " has returned before it was told to stop; resigning");
+			ApiClient.LOG.log(System.Logger.Level.WARNING, earlyReturn() + "; resigning");
 		} else {
 			ApiClient.LOG.log(System.Logger.Level.ERROR, "the leader of " + job + " has failed: " + error, error);
 		}

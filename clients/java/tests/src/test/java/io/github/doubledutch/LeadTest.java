@@ -19,11 +19,13 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.locks.LockSupport;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** What {@code lead} does with Java's interrupts and threads, in virtual time. The conformance suite has the rest. */
@@ -290,6 +292,54 @@ class LeadTest {
 
 		resultOf(leading);
 		assertLinesMatch(List.of("cannot run jobs.*connection refused", "can run jobs again"), log.containing(" jobs"));
+	}
+
+	@ParameterizedTest
+	@CsvSource({"503, unavailable, cannot run jobs", "403, forbidden, cannot run job \"e\""})
+	void queuedStandbyFailsAfterTheRetryTimeoutAndKeepsItsKey(int status, String code, String message) throws Exception {
+		AtomicBoolean isFailing = new AtomicBoolean();
+		onCampaign = (_, request) -> {
+			if (!request.body().containsKey("wait")) return FakeNetwork.problem(409, "held", 0);
+			if (isFailing.get()) return FakeNetwork.problem(status, code, 0);
+
+			clock.sleep(1);
+			return FakeNetwork.json(202, 0, Map.of("waiting", true, "key", request.body().get("key")));
+		};
+
+		try (DoubleDutch client = network.client("a").clock(clock).build()) {
+			Job job = client.candidacy("e", "").ttl(Duration.ofHours(1)).lead(this::blockUntilInterrupted);
+			clock.advance(2, 1);
+			isFailing.set(true);
+			clock.advance(14, 1);
+			assertEquals(Job.State.STANDBY, job.state());
+
+			clock.advance(5, 1);
+			assertEquals(Job.State.FAILING, job.state());
+			assertEquals(1, log.containing(message + "; still trying").size());
+
+			isFailing.set(false);
+			clock.advance(4, 1);
+			assertEquals(Job.State.STANDBY, job.state());
+			assertEquals(1, log.containing("can run job").size());
+			assertEquals(network.requests.get(1).body().get("key"), network.requests.getLast().body().get("key"));
+		}
+	}
+
+	/** The timer, which would report the loss, runs in real time. */
+	@Test
+	void leaderStopsLeadingAtItsDeadlineWithoutATimer() throws Exception {
+		CountDownLatch mayReturn = new CountDownLatch(1);
+		Job job = dd.lead("e", "", (lease, _) -> {
+			leading.complete(lease);
+			while (mayReturn.getCount() > 0) LockSupport.parkNanos(1_000_000);
+		});
+		resultOf(leading);
+		assertEquals(Job.State.LEADING, job.state());
+
+		clock.jump(10);
+
+		assertEquals(Job.State.RUNNING, job.state());
+		mayReturn.countDown();
 	}
 
 	@Test
