@@ -21,7 +21,8 @@ import javax.net.ssl.SSLContext;
 import javax.net.ssl.TrustManagerFactory;
 
 /**
- * Reads the environment variables that all DoubleDutch clients share.
+ * Reads the environment variables that all DoubleDutch clients share, and the files with
+ * credentials.
  *
  * <p>The API key and CA certificates in the environment belong to the servers in
  * {@code DOUBLEDUTCH_SERVER}, and are not used for other servers that the application names. If
@@ -110,11 +111,16 @@ final class Environment {
 				throw new IllegalArgumentException(
 						API_KEY + " and " + API_KEY_FILE + " are both set; set only one");
 			}
-			if (!file.isEmpty()) return reloaded(API_KEY_FILE, Environment::keyOfFile);
+			if (!file.isEmpty()) return apiKeyIn(API_KEY_FILE, path(API_KEY_FILE));
 
 			String checkedKey = read(API_KEY, () -> Names.apiKey(key));
 			return () -> checkedKey;
 		}, () -> "");
+	}
+
+	/** Returns a supplier of the API key in a file. Its errors name the option or variable {@code source}. */
+	Supplier<String> apiKeyIn(String source, Path file) {
+		return reloaded(source, file, Environment::keyOfFile);
 	}
 
 	private static String keyOfFile(byte[] content) {
@@ -125,15 +131,23 @@ final class Environment {
 
 	/** Returns a supplier of TLS contexts that trust the configured CA, or null if there is none. */
 	Supplier<SSLContext> sslContext() {
-		if (value(CA_CERT).isEmpty() || servers.stream().noneMatch(Endpoint::secure)) return null;
-		return credential(
-				() -> reloaded(CA_CERT, content -> context(Certificates.read(content))), null);
+		if (value(CA_CERT).isEmpty()) return null;
+		return credential(() -> sslContextIn(CA_CERT, path(CA_CERT)), null);
 	}
 
-	/** Reads the file that an environment variable names, now and whenever it changes. */
-	private <T> Supplier<T> reloaded(String variable, ReloadedFile.Parser<T> parser) {
-		String file = Texts.unquote(value(variable));
-		return read(variable + ": " + file, () -> new ReloadedFile<>(Path.of(file), clock, parser));
+	/** Like {@link #apiKeyIn}, for the CAs to trust. Returns null if no server uses TLS. */
+	Supplier<SSLContext> sslContextIn(String source, Path file) {
+		if (servers.stream().noneMatch(Endpoint::secure)) return null;
+		return reloaded(source, file, content -> context(Certificates.read(content)));
+	}
+
+	private Path path(String variable) {
+		return read(variable, () -> Path.of(Texts.unquote(value(variable))));
+	}
+
+	/** Reads a file, now and whenever it changes. */
+	private <T> Supplier<T> reloaded(String source, Path file, ReloadedFile.Parser<T> parser) {
+		return read(source + ": " + file, () -> new ReloadedFile<>(file, clock, parser));
 	}
 
 	/** Returns advice for a 401 response to a client whose API key comes from the environment. */
@@ -154,7 +168,7 @@ final class Environment {
 			return "";
 		}
 		return CA_CERT + " was not used, because " + SERVER + " names other servers."
-				+ " To trust that CA, use Builder.sslContext.";
+				+ " To trust that CA, use Builder.caCertFile.";
 	}
 
 	private static SSLContext context(List<X509Certificate> certificates)

@@ -37,7 +37,7 @@ final class SingleRenewals {
 	 *     lease, such as a wrong API key
 	 */
 	boolean renewNow(Map<String, ?> extraFields) throws InterruptedException {
-		Response response = send(extraFields, policy(validity.remaining()));
+		Response response = send(extraFields, context.settings().currentTrace(), policy(validity.remaining()));
 		return response != null && record(response);
 	}
 
@@ -48,10 +48,10 @@ final class SingleRenewals {
 	 * @throws LeaseLostException if the server says that the claim has ended
 	 * @throws UnavailableException if the claim expires without a response
 	 */
-	void startReservedWork() throws InterruptedException {
+	void startReservedWork(Trace trace) throws InterruptedException {
 		for (;;) {
 			try {
-				Response response = send(Map.of("start", true), policy(validity.remaining()).withDoubling());
+				Response response = send(Map.of("start", true), trace, policy(validity.remaining()).withDoubling());
 				if (response == null || !record(response)) throw validity.lost().copy();
 				return;
 			} catch (UnavailableException e) {
@@ -87,7 +87,7 @@ final class SingleRenewals {
 		renewer.terms.shorten(context.clock().now(), ttl);
 		renewer.reschedule();
 
-		Response response = send(Map.of("ttl", ttl), policy(remaining));
+		Response response = send(Map.of("ttl", ttl), context.settings().currentTrace(), policy(remaining));
 		if (response == null) return;
 
 		if (!response.mayHaveApplied()) unansweredTtl = earlierUnanswered;
@@ -96,12 +96,12 @@ final class SingleRenewals {
 	}
 
 	/** Returns the successful response, or null if the lease is lost. */
-	private Response send(Map<String, ?> extraFields, RetryPolicy policy) throws InterruptedException {
+	private Response send(Map<String, ?> extraFields, Trace trace, RetryPolicy policy) throws InterruptedException {
 		if (policy.retryTimeout() <= 0) return null;
 
 		Map<String, Object> fields = new HashMap<>(extraFields);
 		fields.put("key", renewer.subject.get("key"));
-		Request request = Routes.renew(path, fields);
+		Request request = trace.addTo(Routes.renew(path, fields));
 		boolean endsAtMaxHold = validity.untilMaxHold() <= policy.retryTimeout();
 
 		Response response;

@@ -78,7 +78,7 @@ class SlowResponseTest {
 		Lease lease = threeServers().request("x").withoutRenewal().lock();
 		network.responseTime = 4;
 
-		lease.singleRenewals.startReservedWork();
+		lease.singleRenewals.startReservedWork(Trace.NONE);
 
 		assertEquals(7, network.now());
 	}

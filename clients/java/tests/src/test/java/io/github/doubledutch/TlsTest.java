@@ -10,6 +10,7 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.KeyStore;
+import java.time.Duration;
 import java.util.Base64;
 import java.util.HashMap;
 import java.util.List;
@@ -53,6 +54,7 @@ class TlsTest {
 			variables.put("DOUBLEDUTCH_API_KEY", "s3cret");
 			DoubleDutch.builder().environment(variables).build().lock("secure").close();
 			assertCaFileIsReloaded(variables, certificate);
+			assertFileOptionsAreReloaded(url, certificate);
 			assertNameWithAnUnderscoreWorks(variables, url);
 			variables.put("DOUBLEDUTCH_SERVER", url + "/other");
 			DoubleDutch named = DoubleDutch.builder(url).environment(variables).build();
@@ -82,11 +84,43 @@ class TlsTest {
 		assertEquals(0, command.start().waitFor());
 	}
 
-	private void assertCaFileIsReloaded(Map<String, String> original, Path certificate) throws Exception {
+	private void assertFileOptionsAreReloaded(String url, Path certificate) throws Exception {
+		Path caFile = unrelatedCa("option.pem");
+		Path keyFile = Files.writeString(directory.resolve("api-key"), "wrong\n");
+		FakeNetwork clock = new FakeNetwork();
+		DoubleDutch dd = DoubleDutch.builder(url).environment(Map.of("DOUBLEDUTCH_API_KEY", "s3cret")).clock(clock)
+				.apiKey("s3cret").apiKeyFile(keyFile).caCertFile(caFile).build();
+		Duration timeout = Duration.ofMinutes(1);
+		assertThrows(UnavailableException.class, () -> dd.ping(timeout));
+
+		Files.write(caFile, Files.readAllBytes(certificate));
+		clock.sleep(1);
+		String message = assertThrows(RefusedException.class, () -> dd.ping(timeout)).getMessage();
+		assertTrue(message.contains("Check the API key in " + keyFile), message);
+
+		Files.writeString(keyFile, "s3cret\n");
+		dd.ping(timeout);
+	}
+
+	@Test
+	void missingFileNamesItsOption() {
+		Path missing = directory.resolve("missing");
+
+		assertEquals("apiKeyFile: " + missing + ": no such file", assertThrows(IllegalArgumentException.class,
+				DoubleDutch.builder("https://a").apiKeyFile(missing)::build).getMessage());
+		assertEquals("caCertFile: " + missing + ": no such file", assertThrows(IllegalArgumentException.class,
+				DoubleDutch.builder("https://a").caCertFile(missing)::build).getMessage());
+	}
+
+	private Path unrelatedCa(String name) throws Exception {
 		TrustManagerFactory system = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
 		system.init((KeyStore) null);
 		byte[] unrelated = ((X509TrustManager) system.getTrustManagers()[0]).getAcceptedIssuers()[0].getEncoded();
-		Path file = pem("rotated.pem", "CERTIFICATE", unrelated);
+		return pem(name, "CERTIFICATE", unrelated);
+	}
+
+	private void assertCaFileIsReloaded(Map<String, String> original, Path certificate) throws Exception {
+		Path file = unrelatedCa("rotated.pem");
 		Map<String, String> variables = new HashMap<>(original);
 		variables.put("DOUBLEDUTCH_CA_CERT", file.toString());
 		FakeNetwork clock = new FakeNetwork();
