@@ -8,10 +8,8 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
-import java.util.concurrent.TimeoutException;
 import org.junit.jupiter.api.Test;
 
 /** The public lock API, against a real server. */
@@ -55,9 +53,9 @@ class ClientTest extends SharedServer {
 	void waitersAreServedInFifoOrder() throws Exception {
 		Lease first = dd.lock("queue");
 		List<Place> places = new ArrayList<>();
-		CompletableFuture<Lease> second = dd.request("queue").onPlace(places::add).lockAsync();
+		CompletableFuture<Lease> second = lockInBackground(dd.request("queue").onPlace(places::add));
 		server.awaitWaiters("queue", 1);
-		CompletableFuture<Lease> third = dd.lockAsync("queue");
+		CompletableFuture<Lease> third = lockInBackground(dd.request("queue"));
 		server.awaitWaiters("queue", 2);
 		await("a queue position is reported", () -> !places.isEmpty());
 		assertEquals(1, places.getFirst().position());
@@ -66,15 +64,6 @@ class ClientTest extends SharedServer {
 		assertTrue(granted.token() > first.token() && !third.isDone());
 		granted.closeAsync().join();
 		resultOf(third).close();
-	}
-
-	@Test
-	void timedOutFutureLeavesTheQueue() throws Exception {
-		try (Lease lease = dd.lock("hurry")) {
-			CompletableFuture<Lease> next = dd.lockAsync("hurry");
-			assertLeavesTheQueue("hurry", () -> next.completeExceptionally(new TimeoutException())); // as orTimeout does
-			lease.check();
-		}
 	}
 
 	@Test
@@ -141,22 +130,13 @@ class ClientTest extends SharedServer {
 		CompletableFuture<Ask> asked = new CompletableFuture<>();
 		lease.onAsked(asked::complete);
 		assertEquals("no_successor", assertThrows(RefusedException.class, () -> lease.handOver("nobody")).code());
-		CompletableFuture<Lease> next = connect().request("stage").owner("next").lockAsync();
+		CompletableFuture<Lease> next = lockInBackground(connect().request("stage").owner("next"));
 		server.awaitWaiters("stage", 1);
 		RawHttp.post(server.url() + "/v1/locks/stage/ask", "{\"owner\": \"next\", \"reason\": \"it is urgent\"}");
 		clock.skipToRenewal();
 		assertEquals("it is urgent", resultOf(asked).reason());
 		lease.handOver("next");
 		resultOf(next).close();
-	}
-
-	@Test
-	void cancelledFutureLeavesTheQueue() throws Exception {
-		try (Lease lease = dd.lock("cancel")) {
-			CompletableFuture<Optional<Lease>> waiter = dd.request("cancel").tryLockAsync(Duration.ofHours(1));
-			assertLeavesTheQueue("cancel", () -> waiter.cancel(true));
-			lease.check();
-		}
 	}
 
 	@Test

@@ -18,7 +18,7 @@ class ClusterTest {
 		try (TestServer cluster = TestServer.cluster(3)) {
 			DoubleDutch dd = SharedServer.builder(cluster).build();
 			Lease lease = dd.lock("failover");
-			CompletableFuture<Lease> waiter = dd.lockAsync("failover");
+			CompletableFuture<Lease> waiter = SharedServer.lockInBackground(dd.request("failover"));
 			cluster.awaitWaiters("failover", 1);
 			cluster.failOver();
 			assertTrue(lease.isHeld());

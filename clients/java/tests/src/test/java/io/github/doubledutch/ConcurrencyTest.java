@@ -79,9 +79,9 @@ class ConcurrencyTest extends SharedServer {
 	}
 
 	private static void renewDuringABurst(DoubleDutch dd) {
-		List<CompletableFuture<Void>> waiters;
+		List<CompletableFuture<Lease>> waiters;
 		try (Lease held = dd.lock("busy")) {
-			waiters = Stream.generate(() -> dd.lockAsync("busy").thenAccept(Lease::close)).limit(WAITERS).toList();
+			waiters = Stream.generate(() -> dd.withLockAsync("busy", CompletableFuture::completedFuture)).limit(WAITERS).toList();
 			server.awaitWaiters("busy", WAITERS);
 			held.renew(LONG_TTL);
 		}

@@ -210,9 +210,9 @@ class FaultTest {
 	void queueOrderSurvivesARestart(TestServer server) {
 		DoubleDutch dd = connect(server);
 		Lease lease = dd.lock("restart");
-		CompletableFuture<Lease> first = dd.lockAsync("restart");
+		CompletableFuture<Lease> first = SharedServer.lockInBackground(dd.request("restart"));
 		server.awaitWaiters("restart", 1);
-		CompletableFuture<Lease> second = dd.lockAsync("restart");
+		CompletableFuture<Lease> second = SharedServer.lockInBackground(dd.request("restart"));
 		server.awaitWaiters("restart", 2);
 		server.restart();
 		lease.close();

@@ -77,7 +77,7 @@ class ProxyLoginTest {
 	@ValueSource(booleans = {false, true})
 	void passwordIsSentForATunnelAndKeptOutOfTheError(boolean isLongPoll) throws Exception {
 		DoubleDutch dd = connect("https://" + server, Map.of("HTTPS_PROXY", proxy));
-		CompletableFuture<?> result = isLongPoll ? dd.lockAsync("a") : show(dd);
+		CompletableFuture<?> result = isLongPoll ? dd.withLockAsync("a", CompletableFuture::completedFuture) : show(dd);
 
 		List<String> head = rejectRequest();
 		assertEquals("CONNECT " + server + " HTTP/1.1", head.getFirst());

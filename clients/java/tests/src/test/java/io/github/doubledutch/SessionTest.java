@@ -40,7 +40,7 @@ class SessionTest extends SharedServer {
 		Session two = dd.session();
 		one.lock("left");
 		two.lock("right");
-		CompletableFuture<Lease> waiter = one.request("right").lockAsync();
+		CompletableFuture<Lease> waiter = lockInBackground(one.request("right"));
 		server.awaitWaiters("right", 1);
 		DeadlockException deadlock = assertThrows(DeadlockException.class, () -> two.lock("left"));
 		assertTrue(deadlock.problem().orElseThrow().more().containsKey("cycle"));

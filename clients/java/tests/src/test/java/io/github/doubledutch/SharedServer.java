@@ -6,6 +6,7 @@ import io.github.doubledutch.ddtest.Call;
 import io.github.doubledutch.ddtest.Fault;
 import io.github.doubledutch.ddtest.TestServer;
 import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
@@ -58,6 +59,11 @@ public abstract class SharedServer {
 		} finally {
 			releases.stop();
 		}
+	}
+
+	/** Acquires a lock in another thread. */
+	public static CompletableFuture<Lease> lockInBackground(LockRequest request) {
+		return CompletableFuture.supplyAsync(request::lock, Background::run);
 	}
 
 	/** Polls until the condition holds. Only a hang reaches the timeout. */

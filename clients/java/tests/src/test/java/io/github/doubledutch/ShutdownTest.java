@@ -34,7 +34,7 @@ class ShutdownTest extends SharedServer {
 		public static void main(String[] arguments) throws Exception {
 			DoubleDutch dd = DoubleDutch.connect(arguments[0]);
 			dd.request("held " + arguments[1]).ttl(Duration.ofMinutes(10)).lock();
-			dd.lockAsync("wanted");
+			dd.withLockAsync("wanted", _ -> new CompletableFuture<>());
 			SharedServer.await("the waiter is queued", () -> dd.show("wanted").queueLength() > 0);
 			// Like Spring, which lets running methods finish.
 			if (arguments[1].equals("signal")) {
@@ -107,7 +107,7 @@ class ShutdownTest extends SharedServer {
 		Lease held = dd.lock("drained");
 		Process process = run(Draining.class, "drained");
 		await("the waiter is queued", () -> dd.show("drained").queueLength() > 0);
-		CompletableFuture<Lease> later = dd.lockAsync("drained");
+		CompletableFuture<Lease> later = lockInBackground(dd.request("drained"));
 		await("the later waiter is queued", () -> dd.show("drained").queueLength() > 1);
 		process.toHandle().destroy(); // unlike Process.destroy, this leaves its output open
 		assertEquals('d', process.getInputStream().read());
@@ -167,7 +167,7 @@ class ShutdownTest extends SharedServer {
 						return null;
 					};
 					DoubleDutch crowd = silent.client("a").build();
-					for (int i = 0; i < Acquisition.MAX_SHORTENED; i++) crowd.lockAsync("x");
+					for (int i = 0; i < Acquisition.MAX_SHORTENED; i++) crowd.withLockAsync("x", CompletableFuture::completedFuture);
 					assertDoesNotThrow(() -> await(waiting));
 				} else {
 					for (int i = 0; i < Acquisition.MAX_SHORTENED; i++) builder.build().lock("no longer waits");
@@ -244,7 +244,8 @@ class ShutdownTest extends SharedServer {
 			Class<?> type = loader.loadClass(DoubleDutch.class.getName());
 			try (var dd = (AutoCloseable) type.getMethod("connect", String[].class).invoke(null, (Object) new String[] {server.url()})) {
 				Lease held = connect().lock("hook");
-				var waiter = (Future<?>) type.getMethod("lockAsync", String.class).invoke(dd, "hook");
+				Future<?> waiter = Background.start(
+						() -> type.getMethod("lock", String.class, String[].class).invoke(dd, "hook", new String[0]), _ -> {});
 				server.awaitWaiters("hook", 1);
 				assertThrows(IllegalArgumentException.class, () -> Runtime.getRuntime().addShutdownHook(hook),
 						"already installed");

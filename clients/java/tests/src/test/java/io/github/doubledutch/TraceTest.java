@@ -10,6 +10,7 @@ import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.function.Consumer;
 import java.util.stream.Stream;
@@ -57,6 +58,7 @@ class TraceTest {
 	void everyCallIsTracedFromItsCallersThread() {
 		assertTraced(2, () -> dd.lock("x").close());
 		assertTraced(2, () -> dd.lock("x").closeAsync().join());
+		assertTraced(1, () -> dd.withLockAsync("x", CompletableFuture::completedFuture).join());
 		assertTraced(2, () -> dd.lock("x").closeLater(Duration.ofSeconds(1)));
 		assertTraced(2, () -> dd.lock("x").handOver("next"));
 		assertTraced(2, () -> dd.request("x").withoutRenewal().lock().renew(Duration.ofSeconds(30)));

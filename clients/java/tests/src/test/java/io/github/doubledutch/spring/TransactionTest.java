@@ -16,6 +16,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Lock;
 import java.util.stream.Stream;
@@ -76,8 +77,7 @@ class TransactionTest extends SharedServer {
 		Map<String, Executable> calls = new LinkedHashMap<>();
 		calls.put("lock", () -> dd.lock("x"));
 		calls.put("tryLock", () -> dd.tryLock("x"));
-		calls.put("lockAsync", () -> dd.lockAsync("x"));
-		calls.put("tryLockAsync", () -> dd.request("x").tryLockAsync(MINUTE));
+		calls.put("withLockAsync", () -> dd.withLockAsync("x", CompletableFuture::completedFuture));
 		calls.put("shared lock", () -> dd.request("x").shared().lock());
 		calls.put("semaphore of one", () -> dd.request("x").slots(1).lock());
 		calls.put("mutex beside a semaphore", () -> dd.request("x").and("y").slots(2).lock());
