@@ -1,6 +1,6 @@
 // The dialog in which the user confirms an action, and its fields.
 import { ApiError } from "./api.js";
-import { focusByKey, h, replace, visibleProse } from "./dom.js";
+import { enclosingList, focusByKey, h, replace, visibleProse } from "./dom.js";
 
 /** How long a dialog waits for the response, in ms. The user cannot close it meanwhile. */
 const responseTimeout = 30000;
@@ -9,6 +9,7 @@ const responseTimeout = 30000;
  * @typedef {object} Action
  * @property {string} title
  * @property {(Node | string)[]} affected what the user should know before confirming
+ * @property {Promise<Node | undefined>} [lateNote] is shown when it arrives, and must not reject
  * @property {HTMLElement[]} fields
  * @property {string} button the label of the button that confirms
  * @property {boolean} [danger]
@@ -44,6 +45,10 @@ export function confirmAction(action, done) {
   const dialog = h("dialog", { "aria-labelledby": "action" }, form);
   let isSending = false;
 
+  void action.lateNote?.then((note) => {
+    if (note) affected.append(h("li", { class: "wrap" }, note));
+  });
+
   /** Leaves only the title and the outcome, so that the request cannot be sent again. */
   function removeForm() {
     for (const element of [affected, ...action.fields, button]) element.remove();
@@ -74,6 +79,7 @@ export function confirmAction(action, done) {
   }
 
   const signal = showDialog(dialog, () => isSending);
+  action.fields[0]?.focus(); // the browser would choose a link above the fields
   const onSignedOut = () => {
     removeForm();
     if (message.textContent === "") dialog.close(); // it has sent nothing, so it has no outcome
@@ -113,6 +119,7 @@ function describeFailure(error) {
 function showDialog(dialog, mustStay) {
   const content = /** @type {HTMLElement} */ (document.getElementById("content"));
   const opener = document.activeElement?.getAttribute("data-key") ?? null;
+  const list = enclosingList(document.activeElement);
   const gone = new AbortController();
 
   const close = () => {
@@ -132,7 +139,8 @@ function showDialog(dialog, mustStay) {
 
     gone.abort();
     dialog.remove();
-    content.focus({ preventScroll: true }); // in case the button is gone or hidden
+    // In case the button is gone or hidden.
+    (list?.isConnected ? list : content).focus({ preventScroll: true });
     focusByKey(content, opener);
     dialog.dispatchEvent(new Event("dismiss"));
   });

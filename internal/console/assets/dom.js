@@ -77,8 +77,8 @@ for (const type of ["pointerup", "pointercancel", "contextmenu", "blur"]) {
 
 /**
  * Replaces the children of parent. Keyboard focus moves to the new element that has the same
- * data-key as the focused one, so that a refresh does not disrupt keyboard navigation. Tables
- * keep their scroll position, and selected text delays the replacement.
+ * data-key as the focused one, or else to the list around it, so that a refresh does not disrupt
+ * keyboard navigation. Tables keep their scroll position, and selected text delays the replacement.
  * @param {Element} parent
  * @param {...Child} children
  */
@@ -89,15 +89,39 @@ export function replace(parent, ...children) {
   if (holdBack(parent, () => replace(parent, ...children))) return;
 
   const active = document.activeElement;
-  const focusedKey = active && parent.contains(active) ? active.getAttribute("data-key") : null;
-  const index = withKey(parent, focusedKey).findIndex((element) => element === active);
+  const focused = active && parent.contains(active) ? keyOf(parent, active) : null;
   const offsets = [...parent.querySelectorAll(".scroll")].map((table) => table.scrollLeft);
 
   parent.replaceChildren(...toContent(children));
   for (const [i, table] of parent.querySelectorAll(".scroll").entries()) {
     table.scrollLeft = offsets[i] ?? 0;
   }
-  focusByKey(parent, focusedKey, index);
+  if (focused && !focusByKey(parent, focused.key, focused.index)) {
+    enclosingList(parent)?.focus({ preventScroll: true });
+  }
+}
+
+/**
+ * Creates a container that takes the keyboard focus when the focused element in it goes.
+ * @param {string} label for screen readers
+ */
+export const focusableList = (label) => h("section", { tabindex: -1, "aria-label": label });
+
+/**
+ * Returns the focusableList around an element, or else the page's content.
+ * @param {Element | null} element
+ * @returns {HTMLElement | null | undefined}
+ */
+export const enclosingList = (element) => element?.closest("[tabindex='-1']");
+
+/**
+ * Returns the arguments with which focusByKey finds the successor of an element.
+ * @param {Element} parent
+ * @param {Element} element
+ */
+export function keyOf(parent, element) {
+  const key = element.getAttribute("data-key");
+  return { key, index: withKey(parent, key).indexOf(element) };
 }
 
 /** @param {Element} parent @param {string | null} key */
@@ -109,7 +133,7 @@ function withKey(parent, key) {
 }
 
 /**
- * Focuses the element below parent that has this data-key, if there is one.
+ * Focuses the element below parent that has this data-key, if there is one, and returns it.
  * @param {Element} parent
  * @param {string | null} key
  * @param {number} [index] chooses among several such elements
@@ -118,6 +142,7 @@ export function focusByKey(parent, key, index = 0) {
   const matches = withKey(parent, key);
   const element = matches[index] ?? matches.at(-1);
   if (element instanceof HTMLElement) element.focus({ preventScroll: true });
+  return element;
 }
 
 /**

@@ -20,6 +20,9 @@ let currentAt = "no data";
 /** Whether data that no quorum has confirmed has arrived since the latest refresh started. */
 let hasUnconfirmedData = false;
 
+/** Whether the server has denied a read since the latest refresh that succeeded. */
+let isDenied = false;
+
 /**
  * Sets the status in the header. Unless it is good, the page shows nothing green and stops its
  * clocks.
@@ -117,7 +120,8 @@ export function includeOutages(holders, age = 0) {
 }
 
 /**
- * Runs one refresh of a view, and shows its outcome.
+ * Runs one refresh of a view, and shows its outcome. It fires "denied" at the window when the user
+ * has lost the permission to read the view.
  * @param {import("./types.js").Refresh} refresh
  * @param {AbortSignal} signal
  */
@@ -127,9 +131,17 @@ export async function refreshAndReport(refresh, signal) {
   try {
     await refresh(signal);
   } catch (error) {
-    if (!signal.aborted) markFailure(error);
+    if (signal.aborted) return;
+
+    if (error instanceof ApiError && error.status === 403 && !isDenied) {
+      isDenied = true;
+      dispatchEvent(new Event("denied"));
+    }
+    markFailure(error);
     return;
   }
+
+  isDenied = false;
   if (signal.aborted || hasUnconfirmedData) return;
 
   currentAt = started;

@@ -1,5 +1,5 @@
 // The search form and the pages of a list. Both survive a reload and the browser's Back button.
-import { h } from "./dom.js";
+import { focusableList, h } from "./dom.js";
 import { currentRoute, saveSearch } from "./route.js";
 
 export const pageSize = 50;
@@ -35,7 +35,7 @@ function control({ name, options }, onChange) {
  */
 export function createSearch(filters, onChange) {
   /** The cursor of each page after the first, up to the current one. @type {string[]} */
-  let cursors = history.state ?? [];
+  let cursors = history.state?.cursors ?? [];
 
   const fields = filters.map((filter) => ({
     ...filter,
@@ -48,6 +48,7 @@ export function createSearch(filters, onChange) {
     { class: "search", role: "search" },
     fields.map((field) => h("label", {}, field.label, field.input)),
   );
+  const results = focusableList("Results");
 
   /** @returns {Record<string, string>} */
   function values() {
@@ -60,8 +61,11 @@ export function createSearch(filters, onChange) {
   function navigate(newCursors, changed) {
     cursors = newCursors;
     onChange(changed);
-    saveSearch(values(), cursors);
-    if (changed === "page") form.scrollIntoView({ block: "nearest" }); // the first row follows it
+    saveSearch(values(), { cursors });
+    if (changed === "page") {
+      form.scrollIntoView({ block: "nearest" }); // the first row follows it
+      results.focus({ preventScroll: true });
+    }
   }
 
   /** @param {string} key @param {string} label @param {string[]} newCursors */
@@ -71,6 +75,7 @@ export function createSearch(filters, onChange) {
 
   return {
     form,
+    results,
     isFiltered: () => Object.keys(values()).length > 0,
 
     /** Returns the query parameters of the current page. @returns {Record<string, string>} */

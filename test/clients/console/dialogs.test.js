@@ -50,6 +50,23 @@ test("closing a dialog whose button is gone moves the focus to the page's conten
 	assert.equal(await focusAfterDialog(page), "main");
 });
 
+test("the focus moves to the list of holders when a force-released holder's row goes", async (t) => {
+	const server = await serve(t);
+	for (const owner of ["ann", "bob", "cy", "dee"]) await server.acquire("gpu", { owner, ttl: 600, slots: 4 });
+	const page = await open(t, server.url + "/#/lock/gpu", { clock: Date.now() });
+
+	for (const [owner, goesBehindDialog] of [["ann", true], ["bob", false]]) {
+		await page.getByRole("button", { name: "Force-release " + owner }).press("Enter");
+		await page.getByRole("checkbox", { name: "Now" }).check();
+		await page.getByLabel("Reason").press("Enter");
+		if (goesBehindDialog) await nextRefresh(page);
+		await page.getByRole("button", { name: "Close" }).press("Enter");
+		await page.locator("dialog").waitFor({ state: "detached" });
+		await nextRefresh(page);
+		assert.equal(await page.evaluate(() => document.activeElement.ariaLabel), "Current leases", owner);
+	}
+});
+
 test("the Back button closes a dialog without acting", async (t) => {
 	const server = await serve(t);
 	await server.acquire("db", { ttl: 600 });
@@ -60,7 +77,7 @@ test("the Back button closes a dialog without acting", async (t) => {
 	await page.goBack();
 	await page.locator("table[aria-label=Locks]").waitFor();
 	assert.equal(await page.locator("dialog[open]").count(), 0, "the dialog covers another page");
-	assert.equal(await focusAfterDialog(page), "main");
+	assert.equal(await focusAfterDialog(page), "a");
 	assert.equal((await server.request("GET", "/v1/locks/db")).held, true);
 });
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { closeBrowser, idle, nextRefresh, open, serve, signIn } from "./harness.js";
-import { runTask } from "./incident.js";
+import { runTask, waitForQueue } from "./incident.js";
 
 after(closeBrowser);
 
@@ -55,7 +55,7 @@ test("the lookup of a past holder is in the URL", async (t) => {
 	await page.getByRole("cell", { name: "ada" }).waitFor();
 });
 
-test("an owner's name links to the search for that owner", async (t) => {
+test("an owner's name links to that owner's locks", async (t) => {
 	const server = await serve(t);
 	await server.release("db", (await server.acquire("db", { owner: odd, ttl: 600 })).key);
 	for (const name of ["cache", "db", "mail"]) await server.acquire(name, { owner: odd, ttl: 600 });
@@ -70,9 +70,9 @@ test("an owner's name links to the search for that owner", async (t) => {
 
 	for (const [view, n] of [["lock/db", 2], ["task/report", 2], ["tasks", 1]]) {
 		await page.goto(`${server.url}/#/${view}`);
-		await page.getByLabel("Holder or waiter").waitFor({ state: "detached" });
+		await page.getByLabel("Name contains").waitFor({ state: "detached" });
 		await links.nth(n - 1).click();
-		assert.equal(await page.getByLabel("Holder or waiter").inputValue(), odd);
+		await page.getByRole("heading", { name: "Locks of " + odd }).waitFor();
 		await idle(page);
 		assert.deepEqual(await listed(page), ["cache", "db", "mail"], view);
 	}
@@ -89,14 +89,80 @@ test("a space around the search does not hide the match", async (t) => {
 	assert.deepEqual(await listed(page), ["billing"]);
 });
 
-test("the next page starts at its first row", async (t) => {
+/** Opens a list of three pages of locks, in a window that shows less than one. */
+async function openLongList(t) {
 	const server = await serve(t);
-	for (const batch of ["a", "b"]) {
+	for (const batch of ["a", "b", "c"]) {
 		await server.request("POST", "/v1/locks", { names: Array.from({ length: 50 }, (_, i) => `${batch}-${10 + i}`), ttl: 600 });
 	}
-	const viewport = { width: 1000, height: 600 };
-	const page = await open(t, server.url, { clock: Date.now(), viewport });
-	await page.getByRole("button", { name: "Next page" }).click();
+	return open(t, server.url + "/#/", { clock: Date.now(), viewport });
+}
+
+const viewport = { width: 1100, height: 600 };
+
+test("the next page starts at its first row, for the keyboard too", async (t) => {
+	const page = await openLongList(t);
+	await page.getByRole("button", { name: "Next page" }).press("Enter");
 	const { y } = await page.getByRole("link", { name: "b-10" }).boundingBox();
 	assert.ok(y > 0 && y < viewport.height, `the first row is at ${y}px`);
+	await page.keyboard.press("Tab");
+	assert.equal(await page.evaluate(() => document.activeElement.textContent), "b-10");
+});
+
+test("the link of the current list leads to its first page", async (t) => {
+	const page = await openLongList(t);
+	await page.getByRole("button", { name: "Next page" }).click();
+	await page.getByRole("link", { name: "b-10" }).waitFor();
+	await page.getByRole("link", { name: "Locks", exact: true }).click();
+	await idle(page);
+	assert.equal((await listed(page))[0], "a-10");
+});
+
+test("going back from a lock returns to its place in the list", async (t) => {
+	const page = await openLongList(t);
+	await page.getByRole("button", { name: "Next page" }).click();
+	const link = page.getByRole("link", { name: "b-45" });
+	await link.scrollIntoViewIfNeeded();
+	const { y } = await link.boundingBox();
+	await link.click();
+	await page.getByRole("table", { name: "Holders" }).waitFor();
+
+	await page.goBack();
+	await link.waitFor();
+	await idle(page);
+	assert.equal((await link.boundingBox()).y, y);
+	assert.equal(await page.evaluate(() => document.activeElement.textContent), "b-45");
+});
+
+test("an owner's page has only its own locks, each marked as held or awaited", async (t) => {
+	const server = await serve(t), wait = { ttl: 600, wait: 600 };
+	// The server's search returns a whole page of another owner's locks first.
+	await server.request("POST", "/v1/locks", { names: Array.from({ length: 55 }, (_, i) => "a-" + i), owner: "worker-10", ttl: 600 });
+	await server.acquire("mine", { owner: "worker-1", ttl: 600 });
+	await server.acquire("theirs", { owner: "worker-10", ttl: 600 });
+	void server.acquire("theirs", { owner: "worker-1", ...wait }).catch(() => {});
+	await waitForQueue(server, "theirs", 1);
+	// A listing has only ten holders of each lock.
+	for (let i = 0; i < 10; i++) await server.acquire("crowded", { owner: "reader", mode: "shared", ttl: 600 });
+	await server.acquire("crowded", { owner: "worker-1", mode: "shared", ttl: 600 });
+
+	const page = await open(t, server.url + "/#/lock/mine", { clock: Date.now() });
+	await page.getByRole("link", { name: "worker-1" }).click();
+	await page.getByLabel("Name contains").waitFor();
+	await idle(page);
+	assert.deepEqual(await listed(page), ["crowded", "mine", "theirs"]);
+	assert.deepEqual(await page.locator('[data-label="State"]').allInnerTexts(), ["held", "held", "awaited"]);
+	assert.equal(await page.getByRole("heading").innerText(), "Locks of worker-1");
+});
+
+test("a lookup of a future holder says that the time is in the future", async (t) => {
+	const server = await serve(t);
+	await server.acquire("db", { owner: "ada", ttl: 600 });
+	// The server answers for a time that is less than a minute ahead.
+	for (const ahead of [55_000, 86400_000]) {
+		const at = new Date(Date.now() + ahead).toISOString();
+		const page = await open(t, `${server.url}/#/lock/db?at=${at}`, { clock: Date.now(), expectedErrors: /400/ });
+		await idle(page);
+		assert.match(await page.locator("main [role=status]").innerText(), /\d\d:\d\d:\d\d is in the future\.$/);
+	}
 });

@@ -5,8 +5,8 @@ import { apiKey, assertAccessible, closeBrowser, idle, nextRefresh, open, serve,
 
 after(closeBrowser);
 
-/** Signs in with an access token on the page of a held lock, and then revokes the access token. */
-async function openWithRevokedToken(t) {
+/** Signs in with an access token on the page of a held lock, calls prepare, and then revokes the access token. */
+async function openWithRevokedToken(t, prepare) {
 	const server = await serve(t, "--api-key", apiKey);
 	await server.acquire("db", { owner: "writer", ttl: 600 });
 	const { secret } = await server.request("POST", "/v1/tokens/on-call", { rights: ["read:*", "break:*"] });
@@ -14,10 +14,14 @@ async function openWithRevokedToken(t) {
 	await signIn(page, secret);
 	await page.getByText("Signed in as on-call").waitFor();
 	await idle(page);
+	await prepare?.(page);
+	await idle(page);
 
 	assert.equal((await server.request("DELETE", "/v1/tokens/on-call")).http, 200);
 	return { server, page };
 }
+
+const openForceRelease = (page) => page.getByRole("button", { name: "Force-release…" }).click();
 
 test("closing the sign-in dialog leaves a page that offers to sign in", async (t) => {
 	const server = await serve(t, "--api-key", apiKey);
@@ -46,12 +50,11 @@ test("a revoked access token signs the user out, and is forgotten", async (t) =>
 });
 
 test("a write that was rejected is not repeated under the next credential", async (t) => {
-	const { server, page } = await openWithRevokedToken(t);
+	const { server, page } = await openWithRevokedToken(t, openForceRelease);
 	const writes = [];
 	page.on("request", (request) => {
 		if (request.method() !== "GET") writes.push(request.url());
 	});
-	await page.getByRole("button", { name: "Force-release…" }).click();
 	await page.getByLabel("Reason").press("Enter");
 	await idle(page);
 	const textAfterRejection = await page.locator("body").textContent();
@@ -70,8 +73,7 @@ test("a write that was rejected is not repeated under the next credential", asyn
 });
 
 test("signing out closes a dialog that the user has not confirmed", async (t) => {
-	const { page } = await openWithRevokedToken(t);
-	await page.getByRole("button", { name: "Force-release…" }).click();
+	const { page } = await openWithRevokedToken(t, openForceRelease);
 	await nextRefresh(page);
 	assert.deepEqual(await page.locator("dialog[open] h2").allInnerTexts(), ["Sign in"]);
 });
@@ -90,4 +92,27 @@ test("signing out does not hide the outcome of an action", async (t) => {
 	await nextRefresh(page);
 	assert.equal(await status(page), "signed out");
 	assert.match(await page.getByRole("dialog").innerText(), /1 lease is stopping/);
+});
+
+test("a page is emptied while the user lacks the permission to read it", async (t) => {
+	const server = await serve(t, "--api-key", apiKey);
+	const { token } = await server.acquire("db", { owner: "writer", ttl: 600 });
+	await server.request("POST", "/v1/tasks/db", { owner: "writer", ttl: 600 });
+	const { secret } = await server.request("POST", "/v1/tokens/on-call", { rights: ["read:*"] });
+	const allow = async (right) => assert.equal((await server.request("POST", "/v1/tokens/on-call/change", { rights: [right] })).http, 200);
+
+	for (const view of ["lock/db?at=" + new Date().toISOString(), "task/db"]) {
+		const page = await open(t, `${server.url}/#/${view}`, { clock: Date.now(), expectedErrors: /40[13]/ });
+		await signIn(page, secret);
+		await page.getByRole("link", { name: "writer" }).first().waitFor();
+
+		await allow("read:web/*");
+		await nextRefresh(page);
+		assert.equal(await status(page), "request rejected", view);
+		assert.doesNotMatch(await page.locator("body").textContent(), new RegExp(`writer|${token}|data on this page`), view);
+
+		await allow("read:*");
+		await nextRefresh(page);
+		assert.match(await page.locator("main").innerText(), /writer/, view);
+	}
 });
