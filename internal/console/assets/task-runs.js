@@ -84,6 +84,15 @@ export function runTable(runs) {
   );
 }
 
+/**
+ * Continues a sentence that ends in "paused".
+ * @param {import("./types.js").Pause} pause
+ */
+export function describePause({ by, until, reason }) {
+  const end = until ? timeText(until) : "it is resumed";
+  return `by ${visible(by)} until ${end}` + (reason ? ": " + visibleProse(reason) : "");
+}
+
 /** @param {import("./types.js").Pause[]} pauses */
 export function pauseTable(pauses) {
   return table(

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { assertAccessible, closeBrowser, idle, nextRefresh, open, serve } from "./harness.js";
-import { waitForQueue } from "./incident.js";
+import { runTask, waitForQueue } from "./incident.js";
 
 after(closeBrowser);
 
@@ -117,7 +117,7 @@ test("Stop attempt stops the claimant first, ends the claim only with Now, and k
 	await openStopDialog(page, "<b>dead</b>");
 	assert.match(await dialog.innerText(), /already been told to stop/);
 	await now.check();
-	assert.equal(await confirm(page), "The attempt has ended.");
+	assert.match(await confirm(page), /^The attempt has ended\. Any lock of its claimant remains/);
 	assert.match(await mainText(page), /stopped by console user: <b>dead<\/b>/);
 	assert.equal(await page.getByRole("button", { name: "Stop attempt…" }).count(), 0);
 
@@ -143,4 +143,66 @@ test("Stop attempt spares an attempt that has started since its dialog was opene
 
 	assert.match(await dialog.getByRole("status").innerText(), /^Nothing was changed\./);
 	assert.equal((await server.request("GET", "/v1/tasks/report")).stopping, undefined);
+});
+
+test("the Stop dialog says what follows for this attempt, and that comes true", async (t) => {
+	const server = await serve(t), job = { every: 365 * 86400, max_attempts: 2 };
+	const control = (name, action) => server.request("POST", `/v1/tasks/${name}/${action}`, {});
+	const claim = (name, terms, headers) => server.request("POST", "/v1/tasks/" + name, { ttl: 600, ...terms }, headers);
+	await runTask(server, "reserved", { ...job, retry_delay: 0 }, "fail");
+	await claim("reserved", job, { "Task-Reserve": "true" });
+	await claim("at-most-once", { at_most_once: true });
+	await claim("last", { max_attempts: 1 });
+	await claim("retried", job);
+	await claim("unscheduled", {});
+	await claim("paused", job);
+	await control("paused", "pause");
+	await runTask(server, "manual", job, "complete");
+	await control("manual", "trigger");
+	await claim("manual", job);
+
+	const page = await open(t, server.url, { clock: Date.now() });
+	for (const [name, promise, outcome, attempts] of [
+		["reserved", /does not count as an attempt/, "open", 1],
+		["at-most-once", /becomes unknown/, "unknown", 1],
+		["last", /fails, because this is its last attempt/, "failed", 1],
+		["paused", /fails, because the job is paused/, "failed", 1],
+		["manual", /fails, because a manual run/, "failed", 1],
+		["retried", /The run is retried/, "open", 1],
+		["unscheduled", /can then be retried/, "open", 1],
+	]) {
+		await page.goto(`${server.url}/#/task/${name}`);
+		await page.getByRole("heading", { name, exact: true }).waitFor();
+		const text = await (await openStopDialog(page, "dead")).innerText();
+		assert.match(text, promise, name);
+		assert.doesNotMatch(text, /history/, "a later attempt replaces the name in the history");
+
+		await page.getByRole("checkbox", { name: "Now" }).check();
+		await confirm(page);
+		const task = await server.request("GET", "/v1/tasks/" + name);
+		assert.deepEqual([task.outcome ?? task.status, task.attempt], [outcome, attempts], name);
+	}
+});
+
+test("the dialogs that end one lease of a dead run lead to the other", async (t) => {
+	const server = await serve(t), dead = { owner: "host-1", ttl: 600 };
+	for (const name of ["backup", "back"]) await server.acquire(name, dead);
+	await server.request("POST", "/v1/tasks/backup", dead);
+	const page = await open(t, server.url + "/#/lock/back", { clock: Date.now() });
+	const dialog = await openDialog(page);
+	await idle(page);
+	assert.doesNotMatch(await dialog.innerText(), /claim/);
+
+	await page.goto(server.url + "/#/lock/backup");
+	await page.getByRole("heading", { name: "backup" }).waitFor();
+	await openDialog(page);
+	await idle(page);
+	assert.match(await dialog.innerText(), /host-1 also has the claim on the task backup, which remains/);
+
+	await dialog.getByRole("link", { name: "backup" }).click();
+	await page.getByRole("button", { name: "Stop attempt…" }).click();
+	assert.equal(await page.evaluate(() => document.activeElement.name), "reason");
+	assert.match(await dialog.innerText(), /"Now" ends only the claim\. Any lock that host-1 holds/);
+	await dialog.getByRole("link", { name: "host-1" }).click();
+	await page.getByRole("table", { name: "Locks" }).getByRole("link", { name: "backup" }).waitFor();
 });

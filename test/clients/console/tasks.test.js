@@ -1,6 +1,7 @@
 // Tests the history, the filters and the buttons of the task views.
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { closeBrowser, nextRefresh, open, serve } from "./harness.js";
 import { runTask } from "./incident.js";
 
@@ -188,9 +189,10 @@ test("Settle applies to the run that the card names, even after a failed manual 
 
 test("an unknown run can be settled after a later success", async (t) => {
 	const server = await serve(t), job = { every: year, at_most_once: true };
-	await runTask(server, "report", job, "fail", { unknown: true });
+	await runTask(server, "report", job, "fail");
 	await server.request("POST", "/v1/tasks/report/trigger", {});
-	await runTask(server, "report", job, "complete");
+	await runTask(server, "report", job, "fail", { unknown: true }); // the manual run
+	await runTask(server, "report", job, "complete"); // the retry of the scheduled run
 	const page = await open(t, server.url + "/#/task/report", { clock: Date.now() });
 	await settle(page, "done");
 	await page.getByRole("button", { name: "Close" }).click();
@@ -285,4 +287,112 @@ test("the page of a job that is not new explains a skipped run", async (t) => {
 	await server.command("run", "--cron", lateCron(), "report", "--", "true");
 	const page = await open(t, server.url + "/#/task/report");
 	assert.match(await fact(page, "Result").innerText(), /^not run: /);
+});
+
+test("a retry that cannot get its lock leaves the failed attempt's facts, and links to that lock", async (t) => {
+	const server = await serve(t), dead = { owner: "dead-host", ttl: 600 };
+	await server.acquire("unrelated", { owner: "dead-host-2", ttl: 600 });
+
+	for (const [name, lock, flags] of [
+		["report", "report", ["report"]],
+		["backup", "db", ["db", "--once", "backup"]],
+		["export", "orders", ["--lock", "cache", "--lock", "orders", "--once", "export"]],
+	]) {
+		const { key } = await server.acquire(lock, dead);
+		const { token } = await server.request("POST", "/v1/tasks/" + name, { ...dead, every: year, retry_delay: 0 });
+		await server.request("POST", `/v1/tasks/${name}/stop`, { token, owner: "Bob", reason: "dead", now: true });
+		const stopped = await server.request("GET", "/v1/tasks/" + name);
+
+		// A replica reserves the claim and gives it up. A call from a crontab tries the lock first.
+		const reserved = await server.request("POST", "/v1/tasks/" + name, { owner: "healthy-host", every: year }, { "Task-Reserve": "true" });
+		await server.request("POST", `/v1/tasks/${name}/fail`, { key: reserved.key });
+		await server.command("run", ...flags, "--every", year + "s", "--nonblock", "--", "true");
+
+		const page = await open(t, server.url + "/#/task/" + name);
+		assert.equal(await fact(page, "Owner").innerText(), "dead-host", name);
+		const started = await fact(page, "Started").locator("time").getAttribute("datetime");
+		assert.ok(Math.abs(Date.parse(started) - Date.parse(stopped.since)) <= 1, `${name} started at ${started}`);
+		assert.match(await fact(page, "Error").innerText(), /stopped by Bob/, name);
+		assert.match(await fact(page, "Next run").innerText(), /^blocked .* is held by dead-host/, name);
+		assert.deepEqual(await fact(page, "Blocked by").getByRole("link").allInnerTexts(), [lock], name);
+		await server.release(lock, key);
+	}
+});
+
+test("a reserved retry is not shown with the error of the attempt before it", async (t) => {
+	const server = await serve(t), job = { every: year, retry_delay: 0, max_attempts: 3 };
+	await runTask(server, "report", job, "fail", { error: "disk full" });
+	await server.request("POST", "/v1/tasks/report", { ...job, ttl: 600 }, { "Task-Reserve": "true" });
+	const page = await open(t, server.url + "/#/task/report");
+	assert.equal(await fact(page, "Attempt").innerText(), "2 of 3, whose work has not started");
+	assert.equal(await fact(page, "Error").count(), 0);
+	assert.equal(await fact(page, "Earlier error").innerText(), "disk full");
+});
+
+test("a job without a replica needs action, unless it is paused", async (t) => {
+	const server = await serve(t);
+	const replicas = { abandoned: [], attended: [{ owner: "web-1" }], crontab: undefined, failing: [], retired: [] };
+	for (const name of Object.keys(replicas)) await runTask(server, name, { every: year }, name === "failing" ? "fail" : "complete");
+	await server.request("POST", "/v1/tasks/retired/pause", {});
+	const page = await open(t, server.url + "/#/tasks?only=needs_action", { clock: Date.now() });
+	await page.route("**/v1/tasks?*", async (route) => {
+		const { tasks } = await (await route.fetch()).json();
+		await route.fulfill({ json: { tasks: tasks.map((task) => ({ ...task, replicas: replicas[task.name] })) } });
+	});
+
+	await nextRefresh(page);
+	assert.deepEqual(await page.locator("td:first-child").allInnerTexts(), ["abandoned", "failing"]);
+	assert.equal(await page.getByRole("img", { name: "1 of 1 run succeeded" }).count(), 1);
+});
+
+test("a new job that misses its first time is called missed, as in its history", async (t) => {
+	const server = await serve(t);
+	// A call that is too late only creates the job. One within the first microsecond would run it.
+	await server.request("POST", "/v1/tasks/report", { every: 1, start_within: 0.000001, overdue_after: 3600 });
+	while ((await server.request("GET", "/v1/tasks/report/history")).runs[0].outcome !== "missed") await sleep(100);
+
+	const page = await open(t, server.url + "/#/task/report");
+	assert.equal(await fact(page, "Status").innerText(), "missed");
+	await page.getByRole("link", { name: "Tasks" }).click();
+	assert.equal(await page.locator('[data-label="Status"]').innerText(), "missed");
+});
+
+test("a run that no host has started says how long it has been due", async (t) => {
+	const server = await serve(t);
+	await server.command("run", "--cron", lateCron(), "new", "--", "true");
+	const page = await open(t, server.url + "/#/task/new", { clock: Date.now() });
+	const task = await server.request("GET", "/v1/tasks/new");
+	const response = { headers: { Date: "Wed, 01 Jan 2020 00:04:44 GMT" }, json: { ...task, next_run: "2020-01-01T00:00:00Z" } };
+	await page.route("**/v1/tasks/new", (route) => route.fulfill(response));
+	await page.route("**/v1/tasks/new/history", (route) => route.fulfill({ ...response, json: { runs: [] } }));
+	await nextRefresh(page);
+	assert.equal(await fact(page, "Next run").innerText(), "due for 4m44s");
+});
+
+test("a period that ends or starts on another day has both dates", async (t) => {
+	const server = await serve(t);
+	await runTask(server, "report", { every: 86400 }, "complete");
+	const page = await open(t, server.url + "/#/task/report");
+	assert.match(await fact(page, "Scheduled run").innerText(), /^[\d/]{10}, [\d:]{8} to [\d/]{10}, [\d:]{8}$/);
+});
+
+test("the front page and the task list name the zone of a job's times", async (t) => {
+	const server = await serve(t), job = { cron: "30 2 1 1 *", zone: "Asia/Tokyo", start_within: 2 * year };
+	await runTask(server, "healthy", job, "complete");
+	await runTask(server, "failed", { ...job, max_attempts: 1 }, "fail");
+	const page = await open(t, server.url, { timezoneId: "Asia/Kolkata" });
+	await page.getByRole("button", { name: "Task failed" }).click();
+	assert.match(await page.locator(".details").innerText(), /23:00:00 GMT\+5:30/);
+
+	await page.getByRole("link", { name: "Tasks" }).click();
+	assert.match(await page.getByRole("row", { name: "healthy" }).locator("time").innerText(), /:\d\d GMT\+5:30$/);
+});
+
+test("a manual run has one attempt", async (t) => {
+	const server = await serve(t), job = { every: year, max_attempts: 3 };
+	await runTask(server, "report", job, "complete");
+	await server.request("POST", "/v1/tasks/report/trigger", {});
+	await runTask(server, "report", job, "fail");
+	const page = await open(t, server.url + "/#/task/report");
+	assert.equal(await fact(page, "Attempt").innerText(), "1 of 1");
 });
