@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 
 import { LeaseLostError, RefusedError } from "../src/values/errors.js";
 import type { Lease } from "../src/locks/lease.js";
-import { type Network, holder, perfect, problem, replyOf, scripted, SimClient, type SimResponse, SimServer, untilAborted, World } from "./world.js";
+import { type Network, grantingAll, holder, perfect, problem, replyOf, scripted, SimClient, type SimResponse, SimServer, untilAborted, World } from "./world.js";
 
 describe("the end of a lease", () => {
 	it("the signal shows an expiry before any timer has run", async () => {
@@ -34,6 +34,19 @@ describe("the end of a lease", () => {
 		assert.deepEqual(started, ["a"]);
 		assert.equal(holder(server, "b"), undefined);
 	});
+
+	for (const kind of ["lease", "session", "lock in a session"]) {
+		it(`releasing a ${kind} after its deadline reports the loss, although nothing has noticed it`, async () => {
+			const world = new World();
+			const dd = new SimClient(world.platform(grantingAll([])));
+			const session = await world.run(dd.session());
+			const held = kind === "session" ? session : await world.run((kind === "lease" ? dd : session).lock("db"));
+
+			world.suspend(3_600_000); // no timer runs, and the server accepts the release
+
+			await assert.rejects(world.run(held.release()), { name: "LeaseLostError", code: "lease_expired" });
+		});
+	}
 
 	it("a lease ends on the client before it expires on the server", async () => {
 		const world = new World();
