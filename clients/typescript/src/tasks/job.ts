@@ -6,7 +6,7 @@ import { installedHooks } from "../transport/hooks.js";
 import { invalid } from "../values/errors.js";
 import { onAbort } from "../values/signals.js";
 import { quote, shown } from "../values/values.js";
-import { type Jobs, ProblemLog } from "./job-state.js";
+import { type Jobs, ProblemLog } from "./jobs.js";
 
 /** The longest pause after a request has failed. */
 const MAX_PAUSE_AFTER_ERROR = 5_000;

@@ -27,7 +27,7 @@ import { checkSpelling } from "../values/spelling.js";
 import { detailsOf, summaryOf } from "../values/thrown.js";
 import { checkName, quote } from "../values/values.js";
 import { checkJob, type Job, type JobLoop, Lifecycle } from "./job.js";
-import type { Jobs } from "./job-state.js";
+import type { Jobs } from "./jobs.js";
 
 /** The TTL of a leader's lease, unless the application chooses one. */
 export const ELECTION_TTL = "10s";
