@@ -33,13 +33,13 @@ const hang = (): Promise<never> => new Promise(() => undefined);
 const doNothing = (): void => undefined;
 
 let world: World;
-let routes: Record<"due" | "claim" | "renew" | "complete" | "fail", Route>;
+let routes: Record<"due" | "get" | "claim" | "renew" | "complete" | "fail", Route>;
 let requests: { route: string; at: number; body: Body; headers: Record<string, string> }[];
 let warnings: string[];
 let dd: SimClient;
 
 const network: Network = async (request, signal) => {
-	const [, name, route = "claim"] = /\/v1\/tasks\/(\w+)(?:\/(\w+))?$/.exec(request.url) ?? [];
+	const [, name, route = request.method === "GET" ? "get" : "claim"] = /\/v1\/tasks\/(\w+)(?:\/(\w+))?$/.exec(request.url) ?? [];
 	if (!name) return replyOf(ok({ cluster_id: "sim" }));
 
 	const body = JSON.parse(request.body ?? "{}") as Body;
@@ -72,6 +72,7 @@ describe("schedule", () => {
 		world = new World();
 		routes = {
 			due,
+			get: () => ok({ status: "open" }),
 			claim: grant,
 			renew: () => ok({ ttl: 30, expires_in: 30 }),
 			complete: () => ok({ status: "done" }),
@@ -103,6 +104,74 @@ describe("schedule", () => {
 		assert.equal(claim["wait"], undefined);
 		assert.equal(sentTo("complete")[0]?.body["result"], "");
 	});
+
+	it("reports each state of an attempt, and keeps its error until one succeeds", async () => {
+		const failure = new Error("disk full");
+		const outcomes = [() => Promise.reject(failure), doNothing];
+		const job = await dd.schedule("a", () => world.sleep(1_000).then(outcomes.shift()), HOURLY);
+		const seen: unknown[] = [];
+
+		for (const ms of [500, 1_000, 3_000, 1_000]) {
+			await advance(ms);
+			seen.push([job.state, job.lastError]);
+		}
+		await world.run(job.stop());
+
+		assert.deepEqual(seen, [["running", undefined], ["failing", failure], ["running", failure], ["standby", undefined]]);
+		assert.equal(job.state, "stopped");
+	});
+
+	it("has an Error as its last error, whatever the function throws", async () => {
+		// eslint-disable-next-line @typescript-eslint/prefer-promise-reject-errors -- an application can
+		const job = await dd.schedule("a", () => Promise.reject(undefined), HOURLY);
+		await advance(1);
+
+		assert.deepEqual([job.state, job.lastError?.message], ["failing", "undefined"]);
+	});
+
+	for (const [what, task, want] of [
+		["has succeeded", ok({ status: "done" }), "standby"],
+		["is running", ok({ status: "running" }), "failing"],
+		["was skipped", ok({ status: "done", skipped: true }), "failing"],
+		["cannot be read", problem(403, "forbidden"), "failing"],
+	] as const) {
+		for (const when of ["is not due", "loses the claim"]) {
+			it(`is ${want} after a failed attempt, if it then ${when} and the run ${what}`, async () => {
+				const job = await dd.schedule("a", () => Promise.reject(new Error("disk full")), HOURLY);
+				await advance(1);
+				routes.get = () => task;
+				if (when === "is not due") routes.due = notDue;
+				else routes.claim = () => ok({ status: "running" });
+
+				await advance(2 * ASK_IN);
+
+				assert.deepEqual([job.state, job.lastError?.message], [want, "disk full"]);
+				assert.equal(sentTo("get").length, want === "standby" ? 1 : 2);
+			});
+		}
+	}
+
+	for (const [what, route, fault] of [
+		["an outage", "due", unreachable],
+		["a rejected question", "due", () => problem(403, "forbidden")],
+		["a rejected claim", "claim", () => problem(403, "forbidden")],
+	] as const) {
+		it(`is failing after ${what}, until a server accepts it again`, async () => {
+			routes.due = notDue;
+			const job = await dd.schedule("a", doNothing, HOURLY);
+			routes.due = due;
+			routes[route] = fault;
+			await advance(60_000);
+			const { state, lastError } = job;
+
+			routes.due = notDue;
+			await advance(10_000);
+
+			assert.deepEqual([state, job.state], ["failing", "standby"]);
+			assert.match(String(lastError), /no server is available|forbidden/);
+			assert.ok(job.lastError);
+		});
+	}
 
 	it("counts ask_in from the response, also after an attempt", async () => {
 		await dd.schedule("a", () => world.sleep(1_000), HOURLY);

@@ -6,7 +6,7 @@ import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
 import { beforeEach, describe, it, type TestContext } from "node:test";
 
-import type { ClientOptions, LeadOptions, Lease } from "../src/exports.js";
+import type { ClientOptions, Job, LeadOptions, Lease } from "../src/exports.js";
 import { TransportError } from "../src/transport/platform.js";
 import { eventually, needsServer, Server } from "./server.js";
 import { holder, type Network, perfect, problem, replyOf, SimClient, SimServer, untilAborted, World } from "./world.js";
@@ -107,6 +107,44 @@ describe("lead", () => {
 			assert.equal(warnings.length, Number(isLogged));
 		});
 	}
+
+	it("is leading only while its lease is valid, even for code that never yields", async () => {
+		server.mayExpire = true;
+		const states: string[] = [];
+		const job: Job = await world.run(newClient().lead("db", () => {
+			states.push(job.state);
+			world.block(10_000);
+			states.push(job.state);
+		}));
+		await advance(1);
+
+		assert.deepEqual([...states, job.state, job.lastError], ["leading", "running", "standby", undefined]);
+	});
+
+	for (const isAsked of [false, true]) {
+		it(`takes an early return for ${isAsked ? "a normal end if its lease was asked for" : "a failure"}`, async () => {
+			const renewal = { status: 200, body: { expires_in: 10, ...(isAsked && { asked: { owner: "ops" } }) } };
+			network = (request, signal) => (request.url.endsWith("/renew") ? Promise.resolve(replyOf(renewal)) : perfect(server)(request, signal));
+			const job = await world.run(newClient().lead("db", () => world.sleep(5_000)));
+
+			await advance(5_001);
+
+			const want = isAsked ? ["standby", false, 0] : ["failing", true, 1];
+			assert.deepEqual([job.state, job.lastError !== undefined, warnings.length], want);
+		});
+	}
+
+	it("is failing after an error, until it is queued behind another leader", async () => {
+		const failure = new Error("broker is down");
+		const job = await world.run(newClient().lead("db", () => Promise.reject(failure)));
+		await advance(1);
+		assert.equal(job.state, "failing");
+
+		await world.run(newClient().campaign("db"));
+		await advance(7_000);
+
+		assert.deepEqual([job.state, job.lastError], ["standby", failure]);
+	});
 
 	it("logs a loss that only the resignation reveals", async () => {
 		const job = await world.run(newClient().lead("db", obey));

@@ -6,6 +6,7 @@ import { installedHooks } from "../transport/hooks.js";
 import { invalid } from "../values/errors.js";
 import { onAbort } from "../values/signals.js";
 import { quote, shown } from "../values/values.js";
+import { type JobState, JobStatus } from "./job-status.js";
 import { type Jobs, ProblemLog } from "./jobs.js";
 
 /** The longest pause after a request has failed. */
@@ -18,6 +19,23 @@ export class Job implements AsyncDisposable {
 	/** @internal */
 	constructor(lifecycle: Lifecycle) {
 		this.#lifecycle = lifecycle;
+	}
+
+	/**
+	 * What the job is doing in this replica, for a health endpoint or a gauge. This sends no request.
+	 * `leading` can be outdated by your next statement, so it does not replace fencing.
+	 */
+	get state(): JobState {
+		return this.#lifecycle.status.state;
+	}
+
+	/**
+	 * The latest outage, rejection, or failure of the function, including a leader's early return. It
+	 * stays until this replica ends an attempt or a term without an error, so alert on `state`. A thrown
+	 * value that is not an `Error` is its `cause`.
+	 */
+	get lastError(): Error | undefined {
+		return this.#lifecycle.status.lastError;
 	}
 
 	/**
@@ -47,6 +65,7 @@ export interface JobLoop {
 export class Lifecycle {
 	readonly core: RenewingCore;
 	readonly name: string;
+	readonly status = new JobStatus();
 	/** A problem of this job alone, which no other job's success ends. */
 	readonly problem: ProblemLog;
 	readonly #jobs: Jobs;
@@ -89,11 +108,13 @@ export class Lifecycle {
 		const disposers = causes.map((cause) => cause && onAbort(cause, () => this.#abort(cause)));
 		const cleanUp = () => {
 			this.#stopping.abort();
+			this.status.enter("stopped");
 			for (const dispose of disposers) dispose?.();
 		};
 
 		try {
 			this.stopping.throwIfAborted();
+			this.status.enter("waiting");
 
 			// Twenty jobs must not delay the application's start by twenty timeouts.
 			if (!this.outage.isOngoing) await loop.begin();
@@ -113,6 +134,18 @@ export class Lifecycle {
 	#abort(cause: AbortSignal): void {
 		this.#stopping.abort(cause.reason);
 		this.#aborting.abort(cause.reason);
+	}
+
+	/** Records that a request has failed, in the log of the `outage` or of this job's `problem`. */
+	recordFailedRequest(log: ProblemLog, error: unknown): void {
+		this.status.recordFailedRequest(error);
+		log.report(error);
+	}
+
+	/** Records that a server has accepted what the job needs for its work. */
+	recordAcceptedRequest(): void {
+		this.status.recordAcceptedRequest();
+		this.problem.end();
 	}
 
 	/** Returns how long to pause after an error, in ms. */

@@ -24,7 +24,7 @@ import {
 } from "../values/options.js";
 import { onAbort } from "../values/signals.js";
 import { checkSpelling } from "../values/spelling.js";
-import { detailsOf, summaryOf } from "../values/thrown.js";
+import { asError, detailsOf, summaryOf } from "../values/thrown.js";
 import { checkName, quote } from "../values/values.js";
 import { checkJob, type Job, type JobLoop, Lifecycle } from "./job.js";
 import type { Jobs } from "./jobs.js";
@@ -101,7 +101,7 @@ class Candidate implements JobLoop {
 	constructor(job: Lifecycle, work: LeaderWork, options: AcquireOptions) {
 		this.#job = job;
 		this.#work = work;
-		this.#options = { ...options, signal: job.stopping, onPlace: () => this.#recordResponse() };
+		this.#options = { ...options, signal: job.stopping, onPlace: () => this.#recordPlace() };
 		this.#leader = `the leader of election ${quote(job.name)}`;
 	}
 
@@ -143,10 +143,16 @@ class Candidate implements JobLoop {
 		return lease;
 	}
 
+	/** Records that this candidate is queued, so that another one leads. */
+	#recordPlace(): void {
+		this.#job.status.recordOthersSuccess();
+		this.#recordResponse();
+	}
+
 	/** Records that a server has queued or elected this candidate. */
 	#recordResponse(): void {
 		this.#job.outage.end();
-		this.#job.problem.end();
+		this.#job.recordAcceptedRequest();
 	}
 
 	#logFailedCampaign(error: unknown): void {
@@ -154,10 +160,10 @@ class Candidate implements JobLoop {
 		if (stopping.aborted) return;
 
 		if (error instanceof UnavailableError || error instanceof UnknownOutcomeError) {
-			outage.report(error);
+			this.#job.recordFailedRequest(outage, error);
 		} else {
 			outage.end();
-			problem.report(error);
+			this.#job.recordFailedRequest(problem, error);
 		}
 	}
 
@@ -178,22 +184,27 @@ class Candidate implements JobLoop {
 		}
 	}
 
-	/** Calls the function, and logs how it has ended. */
+	/** Calls the function, and records how it has ended. */
 	async #callWork(lease: Lease, stop: AbortSignal): Promise<void> {
-		const { core } = this.#job;
+		const { core, status } = this.#job;
 		const letExit = keepAlive(core.platform); // the function may wait for nothing but its signal
 		const cancelWarning = this.#warnOfSlowStop(stop);
 
+		let failure: Error | undefined;
+		status.enter(lease);
 		try {
 			await this.#work.call(undefined, lease, stop);
-			if (!stop.aborted) {
-				core.warn(`${this.#leader} has returned before its stop signal aborted, and resigns`);
+			if (!stop.aborted && !lease.asked) {
+				failure = new Error(`${this.#leader} has returned before its stop signal aborted`);
+				core.warn(`${failure.message}, and resigns`);
 			}
 		} catch (error) {
 			if (!repeatsStop(error, stop)) {
+				failure = asError(error);
 				core.warn(`${this.#leader} has failed, and resigns: ${detailsOf(error)}`);
 			}
 		} finally {
+			status.recordEndOfWork(failure);
 			cancelWarning();
 			letExit();
 		}

@@ -47,6 +47,12 @@ export function detailsOf(thrown: unknown): string {
 	}
 }
 
+/** Returns an error as it is, and any other value as the `cause` of a new one. It never throws. */
+export function asError(thrown: unknown): Error {
+	const isError = ["name", "message"].every((name) => typeof fieldOf(thrown, name) === "string");
+	return isError ? (thrown as Error) : new Error(summaryOf(thrown), { cause: thrown });
+}
+
 function causesOf(error: unknown): unknown[] {
 	const isSuppressedError = fieldOf(error, "name") === "SuppressedError";
 	const fields = isSuppressedError ? ["error", "suppressed"] : ["cause"];
