@@ -168,6 +168,54 @@ describe("lead", () => {
 		assert.match(warnings.join("\n"), /^doubledutch: cannot run jobs; .*\ndoubledutch: can run jobs again$/);
 	});
 
+	const OUTAGES: Record<string, Network> = {
+		refuses: () => Promise.reject(new TransportError("refused", true, "closed")),
+		"is silent": (_, signal) => untilAborted(signal),
+		"has no leader": () => Promise.resolve(replyOf(problem(503, "unavailable"))),
+	};
+
+	/** Returns a job that is queued behind another leader. */
+	async function newStandby(options: ClientOptions = {}) {
+		await world.run(new SimClient(world.platform(perfect(server))).campaign("db", { ttl: "1h" }));
+		const job = await world.run(newClient(options).lead("db", obey));
+		await advance(30_000);
+		return job;
+	}
+
+	for (const [what, outage] of Object.entries(OUTAGES)) {
+		for (const options of [{}, { retryTimeout: "forever" }] as const) {
+			it(`a queued standby with ${JSON.stringify(options)} fails and keeps its lock key while the server ${what}`, async () => {
+				const job = await newStandby(options);
+				const queuedKeys = () => server.locks.get("db")?.queue.map(({ key }) => key);
+				const keys = queuedKeys();
+
+				network = outage;
+				await advance(20_000); // the poll in progress still gets its response
+				assert.equal(job.state, "failing");
+				assert.equal(job.lastError?.name, "UnavailableError");
+				await advance(600_000);
+				network = perfect(server);
+				await advance(10_000);
+
+				assert.deepEqual([job.state, queuedKeys()], ["standby", keys]);
+				assert.match(warnings.join("\n"), /^doubledutch: cannot run jobs; still trying: .*job "db".*\ndoubledutch: can run jobs again$/);
+			});
+		}
+	}
+
+	it("a queued standby stays quiet during repeated failovers", async () => {
+		const job = await newStandby();
+
+		for (let i = 0; i < 10; i++) {
+			network = () => Promise.resolve(replyOf(problem(503, "unavailable")));
+			await advance(4_000);
+			network = perfect(server);
+			await advance(7_000);
+		}
+
+		assert.deepEqual([job.state, job.lastError, warnings], ["standby", undefined, []]);
+	});
+
 	it("pauses after a first campaign that has failed", async () => {
 		network = () => Promise.reject(new TransportError("refused", true, "closed"));
 		await world.run(newClient().lead("db", obey));

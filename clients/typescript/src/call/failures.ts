@@ -31,6 +31,10 @@ export class Failures {
 		return this.#errors.has(endpoint);
 	}
 
+	hasAll(): boolean {
+		return this.#errors.size === this.#pool.size;
+	}
+
 	/** Returns whether, at any endpoint, the latest failed attempt may have reached the server. */
 	anyReachable(): boolean {
 		return [...this.#errors.values()].some(

@@ -266,6 +266,7 @@ class Acquisition {
 				? this.#waiting
 				: this.#core.waitThatLimitsRetries(this.#waiting),
 			lingers: true,
+			onAllFailed: this.#options.onAllFailed,
 			accept: (fields) =>
 				fields.text("key") === this.#key && (fields.flag("waiting") || fields.number("token") > 0),
 		};

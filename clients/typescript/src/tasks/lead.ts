@@ -26,7 +26,7 @@ import { onAbort } from "../values/signals.js";
 import { checkSpelling } from "../values/spelling.js";
 import { asError, detailsOf, summaryOf } from "../values/thrown.js";
 import { checkName, quote } from "../values/values.js";
-import { checkJob, type Job, type JobLoop, Lifecycle } from "./job.js";
+import { checkJob, describeJob, type Job, type JobLoop, Lifecycle } from "./job.js";
 import type { Jobs } from "./jobs.js";
 
 /** The TTL of a leader's lease, unless the application chooses one. */
@@ -34,6 +34,9 @@ export const ELECTION_TTL = "10s";
 
 /** How long the function may take to stop before that is logged. */
 const SLOW_STOP = 10_000;
+
+/** A campaign that keeps retrying reports an outage after this long. A failover takes less. */
+const MIN_OUTAGE = 5_000;
 
 /** The options of `campaign` and `lock` that `lead` would otherwise ignore. */
 const NOT_FOR_LEAD = [
@@ -97,11 +100,18 @@ class Candidate implements JobLoop {
 	/** The lease that the first campaign has won. */
 	#firstTerm: Lease | undefined;
 	#hasFirstCampaignFailed = false;
+	/** Since when the campaign's request has failed at every server. */
+	#unansweredSince: number | undefined;
 
 	constructor(job: Lifecycle, work: LeaderWork, options: AcquireOptions) {
 		this.#job = job;
 		this.#work = work;
-		this.#options = { ...options, signal: job.stopping, onPlace: () => this.#recordPlace() };
+		this.#options = {
+			...options,
+			signal: job.stopping,
+			onPlace: () => this.#recordPlace(),
+			onAllFailed: (error) => this.#recordRetry(error),
+		};
 		this.#leader = `the leader of election ${quote(job.name)}`;
 	}
 
@@ -138,6 +148,7 @@ class Candidate implements JobLoop {
 
 	async #campaign(more: AcquireOptions = {}): Promise<Lease> {
 		const { core, name } = this.#job;
+		this.#unansweredSince = undefined;
 		const lease = await acquire(core, [name], undefined, { ...this.#options, ...more });
 		this.#recordResponse();
 		return lease;
@@ -151,8 +162,19 @@ class Candidate implements JobLoop {
 
 	/** Records that a server has queued or elected this candidate. */
 	#recordResponse(): void {
+		this.#unansweredSince = undefined;
 		this.#job.outage.end();
 		this.#job.recordAcceptedRequest();
+	}
+
+	/** A queued campaign keeps its position through an outage, so only its retries reveal one. */
+	#recordRetry({ message }: Error): void {
+		const now = this.#job.core.platform.now();
+		this.#unansweredSince ??= now;
+		if (now - this.#unansweredSince < MIN_OUTAGE) return;
+
+		const text = `${describeJob(this.#job.name)}: no server is available: ${message}`;
+		this.#logFailedCampaign(new UnavailableError("unavailable", text));
 	}
 
 	#logFailedCampaign(error: unknown): void {
