@@ -75,9 +75,9 @@ class TlsTest {
 		}
 	}
 
-	/** The certificate names the address. This needs a JVM of its own, which has a hosts file. */
+	/** The certificate names the address that works. This needs a JVM of its own, which has a hosts file. */
 	private void assertNameWithAnUnderscoreWorks(Map<String, String> variables, String url) throws Exception {
-		Path hosts = Files.writeString(directory.resolve("hosts"), "127.0.0.1 app_locks_1\n");
+		Path hosts = Files.writeString(directory.resolve("hosts"), "127.0.0.2 app_locks_1\n127.0.0.1 app_locks_1\n");
 		ProcessBuilder command = ChildJvm.command(List.of("-Djdk.net.hosts.file=" + hosts), Application.class);
 		command.environment().putAll(variables);
 		command.environment().put("DOUBLEDUTCH_SERVER", url.replace("127.0.0.1", "app_locks_1"));
