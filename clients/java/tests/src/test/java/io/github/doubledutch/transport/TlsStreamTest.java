@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import io.github.doubledutch.SelfSigned;
 import io.github.doubledutch.values.Addresses;
@@ -36,6 +37,7 @@ import javax.net.ssl.SSLSocket;
 import javax.net.ssl.TrustManager;
 import javax.net.ssl.TrustManagerFactory;
 import javax.net.ssl.X509ExtendedTrustManager;
+import org.conscrypt.Conscrypt;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
@@ -50,6 +52,7 @@ class TlsStreamTest {
 
 	/** Presents and trusts one certificate for 127.0.0.1. */
 	private static SSLContext serverTls;
+	private static TrustManager[] trustManagers;
 
 	private SSLContext clientTls = serverTls;
 	private final ExecutorService threads = Executors.newCachedThreadPool();
@@ -71,8 +74,9 @@ class TlsStreamTest {
 		keys.init(store, SelfSigned.PASSWORD.toCharArray());
 		TrustManagerFactory trust = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
 		trust.init(store);
+		trustManagers = trust.getTrustManagers();
 		serverTls = SSLContext.getInstance("TLS");
-		serverTls.init(keys.getKeyManagers(), trust.getTrustManagers(), null);
+		serverTls.init(keys.getKeyManagers(), trustManagers, null);
 	}
 
 	@AfterEach
@@ -208,6 +212,18 @@ class TlsStreamTest {
 		await("the request has taken the connection", queueWait::hasConnected);
 		readRequest(connection);
 		respond(connection, "{}", second);
+	}
+
+	@Test
+	void conscryptReadsRecordsThatOverflowTheBuffer() throws Exception {
+		assumeTrue(Conscrypt.isAvailable(), "Conscrypt has no library for this platform");
+		clientTls = SSLContext.getInstance("TLS", Conscrypt.newProvider());
+		clientTls.init(null, trustManagers, null);
+
+		Future<Reply> reply = send("127.0.0.1");
+		SSLSocket connection = accept();
+		readRequest(connection);
+		respond(connection, "x".repeat(100_000), reply);
 	}
 
 	@Test
