@@ -14,7 +14,7 @@ import (
 )
 
 // The table in test/clients/conformance has each cause of a stop. These tests have each way in which
-// a Go function can hear of one.
+// a Go function can receive one.
 
 // A glance is something that a function does with its context or its claim.
 type glance = func(context.Context, *client.Claim)
@@ -32,7 +32,7 @@ type cachedDone struct {
 
 func (c cachedDone) Done() <-chan struct{} { return c.done }
 
-func TestReturnAfterALossFailsOnlyIfTheFunctionHasHeardOfIt(t *testing.T) {
+func TestReturnAfterALossFailsOnlyIfTheFunctionHasReceivedIt(t *testing.T) {
 	var (
 		nothing    glance = func(context.Context, *client.Claim) {}
 		contextErr glance = func(ctx context.Context, _ *client.Claim) { _ = ctx.Err() }
@@ -52,7 +52,7 @@ func TestReturnAfterALossFailsOnlyIfTheFunctionHasHeardOfIt(t *testing.T) {
 
 	for name, test := range map[string]struct {
 		before, after glance // the loss
-		heard         bool
+		received      bool
 	}{
 		"nothing":                 {nothing, nothing, false},
 		"earlier ctx.Err":         {contextErr, nothing, false},
@@ -61,10 +61,13 @@ func TestReturnAfterALossFailsOnlyIfTheFunctionHasHeardOfIt(t *testing.T) {
 		"earlier Progress":        {progress, nothing, false},
 		"WithoutCancel":           {detach, detach, false},
 		"earlier traced Progress": {traced, nothing, false},
-		"Done kept by a wrapper":  {cached, nothing, true},
+		"Done kept by a wrapper":  {cached, nothing, false},
 		"traced Progress":         {nothing, traced, true},
-		"earlier Done":            {done, nothing, true},
-		"earlier derived context": {derive, nothing, true},
+		"earlier Done":            {done, nothing, false},
+		"earlier derived context": {derive, nothing, false},
+		"earlier Cause":           {cause, nothing, false},
+		"Done":                    {nothing, done, true},
+		"derived context":         {nothing, derive, true},
 		"ctx.Err":                 {nothing, contextErr, true},
 		"Cause":                   {nothing, cause, true},
 		"claim.Err":               {nothing, claimErr, true},
@@ -83,7 +86,7 @@ func TestReturnAfterALossFailsOnlyIfTheFunctionHasHeardOfIt(t *testing.T) {
 					return "", nil
 				}, client.TTL(3*time.Second))
 
-				if test.heard {
+				if test.received {
 					wantErr(t, err, client.ErrLost)
 					wantStatus(t, c, "job", client.TaskOpen)
 				} else {
