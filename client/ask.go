@@ -30,6 +30,13 @@ func (b *askBuffer) channel() chan Ask {
 	return b.newest
 }
 
+// hasDelivered reports whether there has been a release request, even if it is unread.
+func (b *askBuffer) hasDelivered() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.last != Ask{}
+}
+
 // deliver delivers each distinct release request once. asked may be nil.
 func (b *askBuffer) deliver(asked *askJSON) {
 	if asked == nil {

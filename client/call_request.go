@@ -34,6 +34,9 @@ type request struct {
 	certificateDeadline instant
 	// waits is the caller's wait, which also bounds how long an outage is tolerated. It may be nil.
 	waits *waitState
+	// onOutage, unless it is nil, is called before each retry once every endpoint has failed, with the
+	// time since the first such retry. It runs in the caller's goroutine.
+	onOutage func(why error, lasted time.Duration)
 	// place is set for the first request of an acquire that counts against the client's window.
 	place *windowPlace
 	// wasHeldBack means that the request has waited for that place.

@@ -25,7 +25,7 @@ type Leader struct {
 // Campaign waits until this client is elected. It publishes value, such as the leader's address, to
 // observers. An election is a lock: candidates are elected in FIFO order, and the options, errors
 // and guarantees are those of [Client.Lock]. Once it is queued, a candidate outlasts any outage,
-// unless [WithRetryTimeout] was used.
+// unless [WithRetryTimeout] was used. It logs a warning if the outage lasts.
 //
 // Campaign gives one term. A service that should lead again after a loss uses [Client.Lead].
 func (c *Client) Campaign(ctx context.Context, name, value string, options ...LockOption) (*Leadership, error) {
@@ -40,6 +40,19 @@ func (c *Client) Campaign(ctx context.Context, name, value string, options ...Lo
 // Candidate marks an acquire as a campaign, as [Client.Campaign] does. The console then lists the
 // lock as an election, and diagnostics do not report a long term. Locking is not affected.
 func Candidate() LockOption { return lockOption(func(o *lockOptions) { o.candidate = true }) }
+
+// warnOfLongOutage returns the onOutage for one poll of a queued candidate, which would otherwise look
+// like a healthy standby for as long as the outage lasts.
+func (c *Client) warnOfLongOutage(election string) func(error, time.Duration) {
+	hasWarned := false
+	return func(why error, lasted time.Duration) {
+		if lasted >= DefaultPatience && !hasWarned {
+			hasWarned = true
+			c.config.log().Warn("doubledutch client: no server is available for the candidate; still trying",
+				"election", election, "error", why)
+		}
+	}
+}
 
 // Resign ends the leadership like [Lease.Unlock]. The next candidate takes over immediately.
 func (l *Leadership) Resign(ctx context.Context) error { return l.Unlock(ctx) }

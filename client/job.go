@@ -12,21 +12,26 @@ import (
 const pauseAfterError = 3 * time.Second
 
 // job is the lifecycle of work that runs by itself until the application stops it: its name, its end,
-// and the log of its problems (job_log.go).
+// its state (job_state.go), and the log of its problems (job_log.go).
 type job struct {
 	client *Client
 	name   string
 	kind   string // what the name stands for, as a key in the log
 
 	problem lastingProblem // a rejection or a failed start, which concerns no other job
+	status  jobStatus
+
+	// outlastsRejections means that the job's start is over: a server has accepted the job, or there
+	// has been an outage. A rejection may then be from a proxy that is starting, and ends nothing.
+	outlastsRejections bool
 }
 
 // jobWork is the part of a job that sends its requests and calls its function.
 type jobWork interface {
 	// check finds the mistakes that need no server, so that an outage does not hide them.
 	check() error
-	// loop runs until ctx is done or the client is closed. It returns an error only if the server's
-	// first response is a rejection.
+	// loop runs until ctx is done or the client is closed. It returns an error only if the job is
+	// rejected at its start.
 	loop(ctx context.Context) error
 }
 
@@ -36,6 +41,7 @@ func (j *job) run(ctx context.Context, work jobWork) (err error) {
 		if errors.Is(err, ErrRefused) { // a go statement would discard the error
 			j.log().Error("doubledutch client: job rejected", "error", err)
 		}
+		j.status.stop(err)
 	}()
 
 	if err := work.check(); err != nil {
@@ -50,6 +56,7 @@ func (j *job) run(ctx context.Context, work jobWork) (err error) {
 	untilClosing, end := j.client.untilClosing(ctx)
 	defer end()
 
+	j.status.enter(JobStandby)
 	if err := work.loop(untilClosing); err != nil {
 		return err
 	}

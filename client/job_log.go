@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// This file logs the problems of jobs, which have no caller to return them to.
+// This file records the problems of jobs, which have no caller to return them to. A problem goes to the
+// log and into the job's state. Its end is published with whatever the job does next.
 
 // reminderInterval is how often a lasting problem is logged again.
 const reminderInterval = time.Hour
@@ -17,6 +18,10 @@ func (j *job) log() *slog.Logger { return j.client.config.log().With(j.kind, j.n
 // noteOutage records why no server has responded, or with nil that one has. All jobs of a client
 // share these lines.
 func (j *job) noteOutage(err error) {
+	if err != nil {
+		j.outlastsRejections = true
+		j.status.failRequest(err)
+	}
 	if !j.client.jobOutage.update(err) {
 		return
 	}
@@ -29,8 +34,22 @@ func (j *job) noteOutage(err error) {
 	}
 }
 
+// noteRetry is the onOutage of the job's requests. A queued candidate's request never gives up, so it is
+// logged here, once it has failed for as long as any other would.
+func (j *job) noteRetry(why error, lasted time.Duration) {
+	j.outlastsRejections = true
+	if lasted >= DefaultPatience {
+		j.noteOutage(why)
+	}
+}
+
 // noteProblem records why this job cannot start, or with nil that it can.
 func (j *job) noteProblem(err error) {
+	if err != nil {
+		j.status.failRequest(err)
+	} else {
+		j.status.requestFailed = false
+	}
 	if !j.problem.update(err) {
 		return
 	}

@@ -56,7 +56,8 @@ type lockOptions struct {
 	candidate bool // see Candidate
 	isJob     bool // a campaign of Lead, which logs an outage and tries again
 	onPlace   func(Place)
-	err       error // an option was misused
+	onOutage  func(why error, lasted time.Duration) // of a job; see request
+	err       error                                 // an option was misused
 }
 
 type lockOption func(*lockOptions)
@@ -171,6 +172,8 @@ func (o *lockOptions) check(names []string) error {
 	switch count := o.body.Count; {
 	case o.err != nil:
 		return o.err
+	case o.onState != nil && !o.isJob:
+		return errOnStateWithoutJob
 	case len(names) == 0:
 		return reject("the list of lock names is empty")
 	case o.session != nil && o.ttl > 0:
