@@ -6,15 +6,15 @@ import (
 	"log/slog"
 )
 
-// routeWarnings is a log handler that prints only the client library's warning about a route, such
+// clientWarnings is a log handler that prints only the client library's warning about a route, such
 // as the one for renewals, that a server or a proxy rejects. The commands report losses themselves.
-type routeWarnings struct{ console *Console }
+type clientWarnings struct{ console *Console }
 
-func (h routeWarnings) Enabled(_ context.Context, level slog.Level) bool {
+func (h clientWarnings) Enabled(_ context.Context, level slog.Level) bool {
 	return h.console != nil && level >= slog.LevelWarn
 }
 
-func (h routeWarnings) Handle(_ context.Context, record slog.Record) error {
+func (h clientWarnings) Handle(_ context.Context, record slog.Record) error {
 	values := map[string]string{}
 	for attr := range record.Attrs {
 		values[attr.Key] = attr.Value.String()
@@ -27,5 +27,5 @@ func (h routeWarnings) Handle(_ context.Context, record slog.Record) error {
 	return nil
 }
 
-func (h routeWarnings) WithAttrs([]slog.Attr) slog.Handler { return h }
-func (h routeWarnings) WithGroup(string) slog.Handler      { return h }
+func (h clientWarnings) WithAttrs([]slog.Attr) slog.Handler { return h }
+func (h clientWarnings) WithGroup(string) slog.Handler      { return h }
