@@ -6,8 +6,9 @@ import (
 	"log/slog"
 )
 
-// clientWarnings is a log handler that prints only the client library's warning about a route, such
-// as the one for renewals, that a server or a proxy rejects. The commands report losses themselves.
+// clientWarnings is a log handler that prints only two of the client library's warnings: that a
+// server or a proxy rejects a route, such as the one for renewals, and that a queued candidate reaches
+// no server. The commands report losses themselves.
 type clientWarnings struct{ console *Console }
 
 func (h clientWarnings) Enabled(_ context.Context, level slog.Level) bool {
@@ -23,6 +24,9 @@ func (h clientWarnings) Handle(_ context.Context, record slog.Record) error {
 	if route := values["route"]; route != "" {
 		h.console.PrintMessage([]string{fmt.Sprintf(
 			"cannot renew at %s; every server and proxy must accept %s: %s", values["endpoint"], route, values["error"])})
+	}
+	if election := values["election"]; election != "" {
+		h.console.PrintMessage([]string{fmt.Sprintf("cannot campaign for %q; still trying: %s", election, values["error"])})
 	}
 	return nil
 }
