@@ -13,6 +13,17 @@ import java.util.concurrent.CountDownLatch;
  * waiting for may still be running: the claim expires, and the attempt counts as lost. Only a
  * {@link NotDoneException} or a {@link LeaseLostException} from the work is reported at once.
  *
+ * <p>An interrupt does not end a socket's read in a platform thread, and so no hung JDBC call. In a virtual
+ * thread it closes the socket. Jobs have platform threads, because work that computes for long would keep
+ * the application's virtual threads from running. So move a call that can hang to a virtual thread. This
+ * passes the interrupt on, and waits until that thread has ended:
+ *
+ * <pre>{@code
+ * try (ExecutorService threads = Executors.newVirtualThreadPerTaskExecutor()) {
+ *     return threads.invokeAny(List.of(this::queryDatabase));
+ * }
+ * }</pre>
+ *
  * <p>A normal return is also a failed attempt if the work has seen the loss in its claim, if its job
  * or its cancelled future has interrupted it, or if it returns with the interrupt status set. To let an
  * attempt finish, close its {@link Job} before you close the client.

@@ -11,11 +11,19 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.github.doubledutch.transport.Reply;
 import io.github.doubledutch.transport.Request;
+import java.io.IOException;
+import java.net.InetAddress;
+import java.net.ServerSocket;
+import java.net.Socket;
+import java.net.SocketException;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -67,6 +75,33 @@ class LostClaimTest {
 
 		assertInstanceOf(InterruptedException.class, loss.getSuppressed()[0]);
 		assertEquals(List.of("POST /v1/tasks/t"), network.routes());
+	}
+
+	/** The recipe in the documentation of {@link Work}. */
+	@Test
+	void lossEndsASocketsReadInAVirtualThread() throws IOException {
+		CompletableFuture<Exception> readEndedWith = new CompletableFuture<>();
+		try (ServerSocket silent = new ServerSocket(0, 1, InetAddress.getLoopbackAddress());
+				Socket database = new Socket(silent.getInetAddress(), silent.getLocalPort())) {
+			assertThrows(LeaseLostException.class, () -> task.once(claim -> {
+				Callable<Integer> query = () -> {
+					claim.lose(new Problem(409, "broken", "stopped", "", Map.of()));
+					try {
+						return database.getInputStream().read();
+					} catch (IOException e) {
+						Thread.interrupted();
+						Thread.sleep(50); // a rollback, for which the work must wait
+						readEndedWith.complete(e);
+						throw e;
+					}
+				};
+				try (ExecutorService threads = Executors.newVirtualThreadPerTaskExecutor()) {
+					return threads.invokeAny(List.of(query));
+				}
+			}));
+		}
+
+		assertInstanceOf(SocketException.class, readEndedWith.getNow(null));
 	}
 
 	@Test
