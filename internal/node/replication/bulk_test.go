@@ -68,8 +68,8 @@ func drain(t *testing.T, q *queue) (taken []*request) {
 	for q.len() > 0 {
 		taken = append(taken, q.take(nil)...)
 	}
-	if q.senders != 0 || q.ordinary != 0 || q.bulkCost != 0 {
-		t.Errorf("the empty queue counts %d senders, %d ordinary requests and a bulk cost of %d", q.senders, q.ordinary, q.bulkCost)
+	if q.senders != 0 || q.ordinary != 0 || q.bulk != 0 {
+		t.Errorf("the empty queue counts %d senders, %d ordinary requests and %d others", q.senders, q.ordinary, q.bulk)
 	}
 	return taken
 }
@@ -88,30 +88,43 @@ func renewalTxn(locks int) *command.Command {
 }
 
 func TestSmallerRequestsPassBulkRequests(t *testing.T) {
-	loads := map[string]struct {
-		cmd            *command.Command
-		requests, size int
-	}{
-		"a large client":  {plainRenewal, 45, 450},
-		"Redis pipelines": {command.FromConditional(&command.Conditional{Name: "a"}), 40, maxBatch},
-		"Redisson":        {renewalTxn(4000), 40, 1},
+	for _, size := range []int{1, 2, 100} {
+		t.Run(fmt.Sprint(size, " leases"), func(t *testing.T) {
+			q := newQueue()
+			putRenewals(q, 45, 450)
+			for range 4 { // each time, it finds another remainder in the queue
+				q.take(nil)
+				if got := batchesUntil(t, q, putRenewals(q, 1, size)[0]); got > 3 {
+					t.Errorf("it has waited for %d batches", got)
+				}
+			}
+			drain(t, q)
+		})
 	}
-	for name, load := range loads {
-		for _, size := range []int{1, 2, 100} {
-			t.Run(fmt.Sprintf("%d beside %s", size, name), func(t *testing.T) {
-				q := newQueue()
-				for range load.requests {
-					q.putGroup(groupOf(load.cmd, load.size))
-				}
-				for range 4 { // each time, it finds another remainder in the queue
-					q.take(nil)
-					if got := batchesUntil(t, q, putRenewals(q, 1, size)[0]); got > 3 {
-						t.Errorf("it has waited for %d batches", got)
-					}
-				}
-				drain(t, q)
-			})
-		}
+}
+
+// The client may have acquired the lock again with the same value, and a late command would end or
+// shorten that lease.
+func TestRedisCommandsAreNeverOvertaken(t *testing.T) {
+	for name, earlier := range map[string]*group{
+		"pipelined acquires": groupOf(command.FromAcquire(&command.Acquire{Name: "a"}), 40),
+		"pipelined releases": groupOf(command.FromConditional(&command.Conditional{Name: "a"}), 40),
+		"pipelined renewals": groupOf(command.FromConditional(&command.Conditional{Name: "a", Ttl: 1}), 40),
+		"Redisson's renewal": groupOf(renewalTxn(100), 1),
+	} {
+		t.Run(name, func(t *testing.T) {
+			q := newQueue()
+			putRenewals(q, 45, 450)
+			later := groupOf(command.FromAcquire(&command.Acquire{Name: "a"}), 1)
+			q.putGroup(earlier)
+			q.putGroup(later)
+
+			taken := drain(t, q)
+			last := slices.Index(taken, &earlier.requests[len(earlier.requests)-1])
+			if next := slices.Index(taken, &later.requests[0]); last < 0 || next < last {
+				t.Errorf("the last command is at position %d, and a later acquire at %d", last, next)
+			}
+		})
 	}
 }
 
@@ -182,7 +195,6 @@ func TestForwardedCommandsDoNotTakeTurns(t *testing.T) {
 	}
 }
 
-// The sender's next request could otherwise take effect first.
 func TestAbandonedBulkRequestNeverEntersTheQueue(t *testing.T) {
 	q := newQueue()
 	abandoned := putRenewals(q, 3, maxBatch)[1]
