@@ -13,7 +13,7 @@ import org.springframework.integration.support.locks.RenewableLockRegistry;
  * components. Locks are reentrant. They are renewed for as long as they are held, without a
  * {@code TaskScheduler}.
  *
- * <p>For leader election, use {@link DoubleDutch#campaign(String, String)}. Spring's
+ * <p>For leader election, use {@link DoubleDutch#lead}. Spring's
  * {@code LockRegistryLeaderInitiator} takes an ordinary lock, so the server's findings report a
  * healthy leader with the error "Held too long".
  *

@@ -39,7 +39,7 @@ class ShedLockTest extends AbstractExtensibleLockProviderIntegrationTest {
 
 	@Override
 	protected ExtensibleLockProvider getLockProvider() {
-		return new DoubleDutchLockProvider(dd);
+		return new DoubleDutchLockProvider(dd, "");
 	}
 
 	/** The client sees an expiry slightly before the server. The suite's shortest TTL is 2 ms. */
@@ -57,6 +57,19 @@ class ShedLockTest extends AbstractExtensibleLockProviderIntegrationTest {
 	void jobCanReadItsFencingToken() {
 		run(dd, "job", Duration.ZERO, () -> assertEquals(server.holders("job").getFirst().token(),
 				DoubleDutchLockProvider.lease().token()));
+	}
+
+	@Test
+	void onlyReplicasOfOneApplicationShareAJob() {
+		List<String> ran = new ArrayList<>();
+		for (String prefix : List.of("billing/", "mailer/", "billing/")) {
+			Runnable job = () -> ran.add(DoubleDutchLockProvider.lease().name());
+			LockConfiguration config =
+					new LockConfiguration(Instant.now(), "cleanup", Duration.ofHours(2), Duration.ofHours(1));
+			new DefaultLockingTaskExecutor(new DoubleDutchLockProvider(dd, prefix)).executeWithLock(job, config);
+		}
+
+		assertEquals(List.of("billing/cleanup", "mailer/cleanup"), ran);
 	}
 
 	@Test
@@ -100,6 +113,6 @@ class ShedLockTest extends AbstractExtensibleLockProviderIntegrationTest {
 
 	private static void run(DoubleDutch client, String name, Duration atLeast, Runnable job) {
 		LockConfiguration config = new LockConfiguration(Instant.now(), name, Duration.ofMinutes(10), atLeast);
-		new DefaultLockingTaskExecutor(new DoubleDutchLockProvider(client)).executeWithLock(job, config);
+		new DefaultLockingTaskExecutor(new DoubleDutchLockProvider(client, "")).executeWithLock(job, config);
 	}
 }

@@ -107,7 +107,7 @@ class TransactionTest extends SharedServer {
 		calls.put("rate limit beside a semaphore", () -> dd.request("rate").slots(1).per(MINUTE).and("gpu").slots(2).lock().close());
 		calls.put("campaign", () -> dd.campaign("election", "").close());
 		calls.put("schedule", () -> dd.task("job").every(Duration.ofDays(1)).schedule(() -> {}).close());
-		calls.put("ShedLock", () -> new DoubleDutchLockProvider(dd)
+		calls.put("ShedLock", () -> new DoubleDutchLockProvider(dd, "")
 				.lock(new LockConfiguration(Instant.now(), "shed", MINUTE, Duration.ZERO)).orElseThrow().unlock());
 		calls.put("request that allows it", () -> dd.request("printer").allowInTransaction().lock().close());
 		calls.put("task that allows it", () -> assertTrue(dd.task("mail").allowInTransaction().once(() -> {}).mine()));
