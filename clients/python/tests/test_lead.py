@@ -23,6 +23,7 @@ from .cases import Background
 from .common import TIMEOUT, FakeCase, eventually, has, run_script
 from .fake import Action, Received, lock_server, respond
 from .test_aio_keeper import until
+from .test_schedule import catch_own_cancellation
 
 TTL = 600
 BROKEN = Loss.of(Problem(409, "broken", "Broken", "An operator has broken it."))
@@ -212,6 +213,7 @@ class AsyncioTest(LeadCase):
         async def work(lease: aio.Lease, stop: asyncio.Event) -> None:
             tasks.append(asyncio.current_task())
             if len(tasks) == 1:
+                await catch_own_cancellation()
                 raise asyncio.CancelledError
             await stop.wait()
 

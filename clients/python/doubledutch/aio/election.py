@@ -69,7 +69,8 @@ class ElectionJob(Candidacy, Job):
         while self._is_active():
             self._attempt = self._runner.start(self._campaign_and_serve())
             await asyncio.wait([self._attempt])
-            await asyncio.sleep(max(self._next_campaign - self._settings.clock(), 0.0))
+            if self._is_active():
+                await asyncio.sleep(max(self._next_campaign - self._settings.clock(), 0.0))
 
     async def _campaign_and_serve(self) -> None:
         is_first = not self._first_result.done()
@@ -116,7 +117,7 @@ class ElectionJob(Candidacy, Job):
         try:
             await self._function(lease, stop)
         except BaseException as error:
-            is_cancelled = isinstance(error, asyncio.CancelledError) and self._attempt is not None and self._attempt.cancelling()
+            is_cancelled = isinstance(error, asyncio.CancelledError) and (self._is_cancelled() or lease._guard.has_cancelled)
             if is_cancelled or isinstance(error, (GeneratorExit, KeyboardInterrupt)) or is_interruption(error):
                 term.end(None, is_job_ending=True)  # that is no failure of the function
             else:
