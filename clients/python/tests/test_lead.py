@@ -14,14 +14,19 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 from unittest import mock
 
-from doubledutch import Client, Lease, LeaseLost, aio
+from doubledutch import Client, Lease, LeaseLost, Refused, Unavailable, aio
+from doubledutch.call.flow import Send
 from doubledutch.errors import Problem
+from doubledutch.locks.acquiring import acquire
 from doubledutch.locks.held import Loss
 from doubledutch.tasks import lifecycle
+from doubledutch.tasks.leading import Candidacy
+from doubledutch.transport.wire import Reply, TransportFailure
 
 from .cases import Background
 from .common import TIMEOUT, FakeCase, eventually, has, run_script
 from .fake import Action, Received, lock_server, respond
+from .sim import World, problem, response, settings
 from .test_aio_keeper import until
 from .test_schedule import catch_own_cancellation
 
@@ -63,6 +68,43 @@ class LeadCase(FakeCase):
 
     def is_polling(self) -> bool:
         return any("wait" in received.body for received in self.server.received)
+
+
+class OutageTest(unittest.TestCase):
+    """A standby is queued at second 1, in virtual time. Its try timeout is 3 s."""
+
+    def states(self, outage: tuple[float, float], reply: Reply | None, *seconds: float) -> list[str]:
+        """Returns the job's states at these times, if requests get `reply` during the outage."""
+        world = World(1)
+        client = settings(world.clock, world.rng, nodes=1)
+        self.job = Candidacy(client, lifecycle.JobSet(), "leader", {"ttl": TTL})
+
+        def network(effect: Send, deliver: Callable[[Any], None]) -> None:
+            if not outage[0] <= world.now < outage[1]:
+                world.at(world.now + 1, lambda: deliver(response(202, {"key": effect.request.key, "waiting": True})))
+            elif reply is not None:
+                deliver(reply)
+
+        world.network = network
+        world.start(acquire(client, self.job._new_campaign(is_first=False)))
+        states = []
+        for second in seconds:
+            world.run(until=second)
+            states.append(self.job.state)
+        return states
+
+    def test_queued_standby_is_failing_during_an_outage(self) -> None:
+        cases = (None, Unavailable), (TransportFailure("refused", False), Unavailable), (problem(401, "unauthorized"), Refused)
+        for reply, error in cases:
+            with self.subTest(reply=reply), self.assertLogs("doubledutch") as logs:
+                self.assertEqual(self.states((10, 60), reply, 9, 25, 59, 70), ["standby", "failing", "failing", "standby"])
+                self.assertIsInstance(self.job.last_error, error)
+                self.assertRegex("\n".join(logs.output), r"\AERROR.*still trying.*\nWARNING.*again\Z")
+
+    def test_ordinary_failover_is_no_failure(self) -> None:
+        with self.assertNoLogs("doubledutch"):
+            self.assertEqual(self.states((10, 12), problem(503, "unavailable"), 11.9, 20), ["standby", "standby"])
+        self.assertIsNone(self.job.last_error)
 
 
 class ThreadsTest(LeadCase):

@@ -34,7 +34,6 @@ class ElectionJob(Candidacy, Job):
         self._runner = runner
         self._acquire = acquire
         self._function = function
-        self._term: Term | None = None  # set from the grant until the resignation has ended
         self._next_campaign = -math.inf
         self._first_result: asyncio.Future[Refused | None] = self._loop.create_future()
 
@@ -90,7 +89,7 @@ class ElectionJob(Candidacy, Job):
             self._let_lead_return()
 
         stop = asyncio.Event()
-        term = self._term = Term(self._settings, lease, stop)
+        term = self._term = Term(self._settings, lease, stop, self._record_end_of_work)
         self._on_response()
         try:
             await self._serve_term(term, lease, stop)

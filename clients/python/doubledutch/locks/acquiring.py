@@ -23,7 +23,7 @@ from ..call.deadlines import Limits, WaitWindow
 from ..call.flow import CLEANUP_TIMEOUT, CallResult, Flow, Settings, call, notify, sleep_until
 from ..call.protocol import Target
 from ..call.runner import Stopped
-from ..errors import Deadlock, Held, LeaseLost, Problem, Refused, Unavailable, Unknown
+from ..errors import Deadlock, DoubleDutchError, Held, LeaseLost, Problem, Refused, Unavailable, Unknown
 from ..keeper.validity import Validity
 from ..transport.wire import Lane, Request
 from ..values.values import check_key
@@ -68,6 +68,7 @@ class Acquisition:
     wait: float | None  # None waits forever
     common: dict[str, Any] = field(repr=False)  # may contain the session ID
     on_wait: Callable[[Place], object] | None = None
+    on_retry: Callable[[DoubleDutchError], None] | None = None  # see `flow.call`
     on_lost: Callable[[Any], object] | None = None
     on_asked: Callable[[dict[str, Any]], object] | None = None
     session: Validity | None = None
@@ -100,7 +101,7 @@ class Acquisition:
         ttl = self.ttl if self.established else 0.0
         retry_timeout = self.retry_timeout or settings.established_timeout(ttl)
         limits = Limits(retry_timeout, settings.try_timeout, poll=poll, window=window, auth_retry_timeout=ttl)
-        return call(settings, request, limits, must_end=self.is_stopped)
+        return call(settings, request, limits, must_end=self.is_stopped, on_retry=self.on_retry)
 
     def lane(self, settings: Settings) -> Lane:
         """Returns the lane of its next poll. A short wait must not be used up behind long ones."""

@@ -103,7 +103,7 @@ class ElectionJob(Candidacy, Job):
     def _serve_term(self, lease: Lease, until_resigned: contextlib.ExitStack) -> None:
         """Returns once the function has ended, and the job has resigned."""
         stop = threading.Event()
-        term = Term(self._settings, lease, stop)
+        term = Term(self._settings, lease, stop, self._record_end_of_work)
         attempt = None
         try:
             until_resigned.enter_context(delaying_exit())
@@ -128,12 +128,14 @@ class ElectionJob(Candidacy, Job):
     def _call(self, term: Term, lease: Lease, stop: threading.Event) -> None:
         # The term logs the function's exception. It must still pass through the lease's block, which decides how to release.
         with contextlib.suppress(BaseException), lease:
+            self._term = term
             try:
                 check_awaited(self._function(lease, stop))
             except BaseException as error:
                 term.end(error, self._is_ending())
                 raise
             term.end(None, self._is_ending())
+        self._term = None
         term.log_loss()
 
     def _sleep_until(self, moment: float) -> None:

@@ -1,10 +1,10 @@
-"""The lifecycle that all jobs of both clients share: their names, their stop, and the log of their problems.
+"""The lifecycle that all jobs of both clients share: their names, their stop, their state, and the log of their problems.
 
 A job has no caller to whom it could raise an error, so it logs its errors and continues.
 """
 
 import os
-from typing import Any
+from typing import Any, Literal
 
 from ..call.flow import Settings
 from ..errors import Unavailable
@@ -91,6 +91,37 @@ class BaseJob:
         self._problem = ProblemLog(f"job {name!r}")
         self._is_stopped = False
         self._has_outlived_test = False
+        self._last_error: BaseException | None = None
+        self._has_failed_request = False  # until a server accepts one of this job's requests
+        self._has_failed_work = False  # until the next attempt or term, or until another replica makes up for it
+
+    @property
+    def state(self) -> Literal["standby", "leading", "running", "failing", "stopped"]:
+        """What the job is doing in this process. Any thread may read it, and that sends no request.
+
+        - "standby": it is queued, waits for a run, or pauses after a normal end.
+        - "leading": the function of `lead` runs, and its lease is valid, even in an outage. That
+          can change right after the read, so it does not replace a fence.
+        - "running": an attempt runs, or the function of `lead` has outlasted its lease.
+        - "failing": after an outage or a rejection, until a server next accepts this job's request.
+          After an error or an early return of the function, until this replica starts its next
+          attempt or term, or sees that another replica has succeeded in the run or leads.
+        - "stopped": the job has ended, and so has its function.
+        """
+        has_ended = self._is_ending() and not self._has_attempt()
+        if has_ended or not self._is_in_own_process():
+            return "stopped"
+        if working := self._working_state():
+            return working
+        return "failing" if self._has_failed_request or self._has_failed_work else "standby"
+
+    @property
+    def last_error(self) -> BaseException | None:
+        """The latest error of the job's function or requests.
+
+        It stays until this replica next ends an attempt or a term without an error.
+        """
+        return self._last_error
 
     def __repr__(self) -> str:
         return f"<Job {self.name}{'' if self._is_active() else ' stopped'}>"
@@ -110,6 +141,10 @@ class BaseJob:
         """Returns whether this process is running the function, or is claiming its task."""
         raise NotImplementedError
 
+    def _working_state(self) -> Literal["leading", "running"] | None:
+        """Returns the state during an attempt or a term, and otherwise None."""
+        raise NotImplementedError
+
     def _end_with_test(self) -> None:
         """Stops the job, because its test server is about to stop. Any thread may call it."""
         self._is_stopped = True
@@ -123,11 +158,26 @@ class BaseJob:
             return False
         return True
 
-    def _report_problem(self, error: BaseException) -> None:
-        """Logs a failed request, unless that problem has been logged recently."""
+    def _report_problem(self, error: BaseException, is_own: bool = False) -> None:
+        """Records a failed request, and logs it unless that problem has been logged recently.
+
+        The jobs of a client share the log of an outage, unless `is_own` says that it may affect only this job.
+        """
         if self._is_active():
-            problem = self._jobs.outage if isinstance(error, Unavailable) else self._problem
+            self._last_error = error
+            self._has_failed_request = True
+            problem = self._jobs.outage if isinstance(error, Unavailable) and not is_own else self._problem
             problem.report(error, self._settings.clock())
+
+    def _resolve_problem(self) -> None:
+        """Records that a server has accepted the job's request."""
+        self._has_failed_request = False
+        self._problem.resolve()
+
+    def _record_end_of_work(self, error: BaseException | None) -> None:
+        """Call before `_working_state` changes, so that a failure never shows as "standby"."""
+        self._last_error = error
+        self._has_failed_work = error is not None
 
     def _end_of_pause(self) -> float:
         """Returns the clock time at which a pause after an error ends, if it starts now."""
