@@ -22,7 +22,8 @@ from ..locks.options import LockOptions
 from ..values import tracing
 from ..values.interruptions import start_thread
 from . import job_checks
-from .job import Job, delaying_exit
+from .interpreter_exit import delaying_exit
+from .job import Job
 from .leading import Candidacy, Term
 from .lifecycle import STOP_POLL_INTERVAL, JobSet
 from .tasks import check_awaited

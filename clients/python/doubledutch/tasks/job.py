@@ -5,8 +5,7 @@ import queue
 import sys
 import threading
 import time
-import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any
 
 from ..call.flow import Settings
@@ -15,12 +14,10 @@ from ..exit import signals
 from ..transport import hooks
 from ..values.interruptions import start_thread
 from . import job_checks, lifecycle, scheduling, tasks
+from .interpreter_exit import attempt_threads, is_exiting, is_shutting_down
 from .lifecycle import BaseJob, JobSet
 from .scheduling import Advice, ScheduleOptions, Scheduling
 from .tasks import Done, TaskOptions
-
-_attempt_threads: weakref.WeakSet[threading.Thread] = weakref.WeakSet()
-"""The threads by which attempts make the interpreter's exit wait for them."""
 
 
 class Job(BaseJob):
@@ -30,7 +27,7 @@ class Job(BaseJob):
         job_checks.check_process()
         super().__init__(settings, jobs, name)
         self._attempt: threading.Thread | None = None
-        self._was_shutting_down = _is_shutting_down()
+        self._was_shutting_down = is_shutting_down()
 
         # Both are reentrant, because a signal handler may call `stop`.
         self._starting = threading.RLock()  # held while an attempt is being started
@@ -73,7 +70,7 @@ class Job(BaseJob):
         self._stop(hooks.CALLBACK_TIMEOUT)
 
     def _is_ending(self) -> bool:
-        return super()._is_ending() or _is_exiting(self._was_shutting_down)  # the interpreter's exit waits for the attempt
+        return super()._is_ending() or is_exiting(self._was_shutting_down)  # the interpreter's exit waits for the attempt
 
     def _has_attempt(self) -> bool:
         return self._attempt is not None and self._attempt.is_alive()
@@ -95,7 +92,7 @@ class Job(BaseJob):
                 return None
 
             thread = threading.Thread(target=run, name=f"job-{self.name}", daemon=is_daemon)
-            _attempt_threads.add(thread)
+            attempt_threads.add(thread)
             thread.start()
             self._attempt = thread
             return thread
@@ -183,37 +180,3 @@ def _close_django_connections() -> None:
     if database is not None:
         with contextlib.suppress(Exception):  # Django may not be configured
             database.connections.close_all()
-
-
-@contextlib.contextmanager
-def delaying_exit() -> Iterator[None]:
-    """Makes the interpreter's exit wait for a daemon thread's block, as for an attempt. Raises RuntimeError."""
-    has_ended = threading.Event()
-    thread = threading.Thread(target=has_ended.wait, name="doubledutch-term", daemon=False)
-    _attempt_threads.add(thread)
-    thread.start()
-    try:
-        yield
-    finally:
-        has_ended.set()
-
-
-def _is_exiting(was_shutting_down: bool = False) -> bool:
-    """Returns whether only attempts keep the process alive. Overlapping jobs could do so for ever.
-
-    `was_shutting_down` is what `_is_shutting_down` returned at the job's start, because a fork inherits that.
-    """
-    main = threading.main_thread()
-    if main.is_alive() and (was_shutting_down or not _is_shutting_down()):  # after a fork, it may be a daemon
-        return False
-
-    others = [thread for thread in threading.enumerate() if thread is not main and thread not in _attempt_threads]
-    return not any(thread.is_alive() and not thread.daemon for thread in others)
-
-
-def _is_shutting_down() -> bool:
-    """Returns whether the main thread has finished the program. There is no public API for this state.
-
-    That thread still counts as alive while it waits for thread pools, and under gevent until the very end.
-    """
-    return bool(getattr(threading, "_SHUTTING_DOWN", False))
