@@ -19,7 +19,8 @@ from doubledutch.call.flow import Send
 from doubledutch.errors import Problem
 from doubledutch.locks.acquiring import acquire
 from doubledutch.locks.held import Loss
-from doubledutch.tasks import lifecycle
+from doubledutch.tasks import leading, lifecycle
+from doubledutch.tasks.election import ElectionJob
 from doubledutch.tasks.leading import Candidacy
 from doubledutch.transport.wire import Reply, TransportFailure
 
@@ -196,6 +197,60 @@ class ThreadsTest(LeadCase):
 
         with self.dd.lead("leader", work, ttl=TTL):
             self.assertIn("has failed", eventually("it is logged", self.logged)[0])
+
+    def test_idle_leader_sleeps_until_each_reason_to_stop(self) -> None:
+        """Neither the end of a wait nor the exit's watch can wake the job within the test's timeout."""
+        reasons: dict[str, Callable[[Any, Lease], object]] = {
+            "a loss": lambda job, lease: lease._lose(BROKEN),
+            "a release": lambda job, lease: lease.release(),
+            "a handover": lambda job, lease: lease.hand_over("successor"),
+            "SIGTERM in run_forever": lambda job, lease: lifecycle.mark_stopped([job]),
+        }
+        wait = self.enterContext(
+            mock.patch.object(ElectionJob, "_wait_for_wakeup", autospec=True, side_effect=ElectionJob._wait_for_wakeup)
+        )
+
+        def work(lease: Lease, stop: threading.Event) -> None:
+            terms.put((lease, stop))
+            stop.wait(2 * TIMEOUT)
+
+        for reason, cause in reasons.items():
+            terms: queue.SimpleQueue[tuple[Lease, threading.Event]] = queue.SimpleQueue()
+            wait.reset_mock()
+            with self.subTest(reason), self.dd.lead("leader", work, ttl=TTL) as job:
+                lease, stop = terms.get(timeout=TIMEOUT)
+                _, timeout = eventually("the job sleeps", lambda: wait.call_args).args
+                self.assertGreater(timeout, TTL / 2)
+
+                cause(job, lease)
+                self.assertTrue(stop.wait(TIMEOUT))
+            self.await_end_of_job()
+
+    def test_release_gives_the_stop_signal_before_its_response(self) -> None:
+        terms: queue.SimpleQueue[tuple[Lease, threading.Event]] = queue.SimpleQueue()
+        was_told: list[bool] = []
+
+        def act(received: Received) -> Action:
+            if received.method == "DELETE":
+                was_told.append(stop.wait(TIMEOUT))
+            return lock_server(received)
+
+        self.server.act = act
+        with self.dd.lead("leader", lambda *term: terms.put(term) or term[1].wait(2 * TIMEOUT), ttl=TTL):
+            lease, stop = terms.get(timeout=TIMEOUT)
+            lease.release()
+        self.assertTrue(was_told[0])
+
+    def test_slow_stop_is_logged_without_a_further_event(self) -> None:
+        has_begun = threading.Event()
+
+        def work(lease: Lease, stop: threading.Event) -> None:
+            has_begun.set()
+            eventually("it is logged", self.logged)
+
+        with mock.patch.object(leading, "SLOW_STOP", 0.01), self.dd.lead("leader", work, ttl=TTL):
+            self.assertTrue(has_begun.wait(TIMEOUT))
+        self.assertEqual(self.logged(), ["the leader of election 'leader' was told to stop 0.01 s ago, but has not returned"])
 
     def test_stop_in_another_thread_waits_for_the_resignation(self) -> None:
         was_told = threading.Event()
@@ -383,6 +438,26 @@ class ProcessTest(LeadCase):
 
     def test_functions_own_thread_pool_does_not_keep_the_term_going_at_the_exit(self) -> None:
         self.check_exit_stops("concurrent.futures.ThreadPoolExecutor().submit(consume, stop).result()")
+
+    def test_term_lasts_until_the_applications_last_thread_has_ended(self) -> None:
+        output = self.output_of("""
+            has_begun = threading.Event()
+
+            def work(lease, stop):
+                has_begun.set()
+                stop.wait()
+                print("stopped")
+
+            def serve():
+                threading.main_thread().join()
+                time.sleep(0.3)
+                print("served")
+
+            threading.Thread(target=serve).start()
+            dd.lead("leader", work, ttl=600)
+            has_begun.wait()
+        """)
+        self.assertEqual((output, len(self.releases())), ("served\nstopped\n", 1))
 
     @has("gevent")
     def test_exit_gives_the_stop_signal_under_gevent(self) -> None:

@@ -28,6 +28,10 @@ from .options import HoldOptions, SessionOptions, session_acquisition, without_w
 from .releasing import UnconfirmedReleases, clean_up, try_release
 
 
+def _do_nothing() -> None:
+    pass
+
+
 class ThreadedHeld(Expiring):
     """A lease, session or task claim that is renewed in the background."""
 
@@ -38,6 +42,8 @@ class ThreadedHeld(Expiring):
         self._registration: ThreadRegistration | None = None
         # Acquired by the first caller that releases the lease, and never unlocked.
         self._release_started = threading.Lock()
+        # Wakes the job of `lead` at a release or a handover, by any thread. It may be called more than once.
+        self._on_release: Callable[[], None] = _do_nothing
 
     @staticmethod
     def _current_user() -> object:
@@ -105,6 +111,7 @@ class ThreadedHeld(Expiring):
         if defer_release(self, error) or not self._release_started.acquire(blocking=False):
             return self._confirmed
         try:
+            self._on_release()
             self._confirmed = self._runner.run(release_flow(self, error))
             return self._confirmed
         except DoubleDutchError:
@@ -123,6 +130,7 @@ class ThreadedHeld(Expiring):
         """
         cleanup.unregister(self)  # first, because an exit takes an ended lease for one that is being released
         self._release_started.acquire(blocking=False)
+        self._on_release()
         signals.end(self._mark)
         if self._registration is not None:
             self._registration.stop()

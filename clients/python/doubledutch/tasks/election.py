@@ -1,7 +1,7 @@
 """The job of the blocking client's `lead`. leading.py describes the loop.
 
 The job's own thread is a daemon, so a standby does not delay an exit. It campaigns, and during a term
-it watches for reasons to stop. An exit gives the stop signal, and waits for the resignation.
+it sleeps until there is a reason to stop. An exit gives the stop signal, and waits for the resignation.
 
 The function's thread is a daemon too, because the threads that it starts inherit that. For example,
 it starts a consumer that runs until the stop signal. If that thread were no daemon, it would count as
@@ -10,6 +10,7 @@ one of the application's, which keep the process and its jobs going, and the sig
 
 import contextlib
 import math
+import os
 import queue
 import threading
 from collections.abc import Callable
@@ -22,10 +23,10 @@ from ..locks.options import LockOptions
 from ..values import tracing
 from ..values.interruptions import start_thread
 from . import job_checks
-from .interpreter_exit import delaying_exit
+from .interpreter_exit import watch_of
 from .job import Job
 from .leading import Candidacy, Term
-from .lifecycle import STOP_POLL_INTERVAL, JobSet
+from .lifecycle import JobSet
 from .tasks import check_awaited
 
 
@@ -38,7 +39,7 @@ class ElectionJob(Candidacy, Job):
     ) -> None:  # fmt: skip
         job_checks.check_leader(function, is_asyncio=False)
         super().__init__(runner.settings, jobs, name, options)
-        self._acquisition.on_lost = lambda _: self._wakeup.put(None)
+        self._acquisition.on_lost = lambda _: self._wake()
         self._runner = runner
         self._acquire = acquire
         self._function = function
@@ -105,9 +106,10 @@ class ElectionJob(Candidacy, Job):
         """Returns once the function has ended, and the job has resigned."""
         stop = threading.Event()
         term = Term(self._settings, lease, stop, self._record_end_of_work)
+        lease._on_release = self._wake
         attempt = None
         try:
-            until_resigned.enter_context(delaying_exit())
+            until_resigned.enter_context(watch_of(os.getpid()).delaying_exit(self._wake))
             with self._starting:  # `stop` finds either a campaign to abandon or an attempt to wait for
                 attempt = self._start_attempt(lambda: self._call(term, lease, stop), is_daemon=True)
                 if attempt is not None:
@@ -121,8 +123,8 @@ class ElectionJob(Candidacy, Job):
             self._campaign = None
             return
 
-        while not term.is_over and attempt.is_alive():
-            self._wait_for_wakeup(STOP_POLL_INTERVAL)
+        while not term.is_over:
+            self._wait_for_wakeup(term.seconds_until_watch())
             term.watch(self._is_ending())
         attempt.join()
 
@@ -136,7 +138,9 @@ class ElectionJob(Candidacy, Job):
                 term.end(error, self._is_ending())
                 raise
             term.end(None, self._is_ending())
+        term.is_over = True  # a lease that was lost before its block has had no call
         self._term = None
+        self._wake()
         term.log_loss()
 
     def _sleep_until(self, moment: float) -> None:
@@ -145,4 +149,4 @@ class ElectionJob(Candidacy, Job):
 
     def _wait_for_wakeup(self, timeout: float) -> None:
         with contextlib.suppress(queue.Empty):
-            self._wakeup.get(timeout=timeout)
+            self._wakeup.get(timeout=None if timeout == math.inf else timeout)

@@ -54,12 +54,18 @@ class Job(BaseJob):
             return
 
         with self._starting:
-            self._is_stopped = True
-        self._wakeup.put(None)
+            self._mark_stopped()
         self._leave_queue()
 
         if self._attempt is not None and self._attempt is not threading.current_thread():
             self._attempt.join(timeout)
+
+    def _mark_stopped(self) -> None:
+        super()._mark_stopped()
+        self._wake()
+
+    def _wake(self) -> None:
+        self._wakeup.put(None)
 
     def _leave_queue(self) -> None:
         """Called once the job is stopped. Only the candidate of an election waits in a queue."""

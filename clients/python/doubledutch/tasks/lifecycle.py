@@ -145,6 +145,10 @@ class BaseJob:
         """Returns the state during an attempt or a term, and otherwise None."""
         raise NotImplementedError
 
+    def _mark_stopped(self) -> None:
+        """Lets no further attempt start. A signal handler may call it."""
+        self._is_stopped = True
+
     def _end_with_test(self) -> None:
         """Stops the job, because its test server is about to stop. Any thread may call it."""
         self._is_stopped = True
@@ -196,4 +200,4 @@ def require_active[JobT: BaseJob](jobs: list[JobT]) -> None:
 def mark_stopped[JobT: BaseJob](jobs: list[JobT]) -> None:
     """Lets none of the jobs start another attempt. A signal handler may call it."""
     for job in jobs:
-        job._is_stopped = True
+        job._mark_stopped()
