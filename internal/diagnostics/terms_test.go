@@ -1,0 +1,80 @@
+package diagnostics
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+// relay plays the terms of the election "shard".
+type relay struct {
+	*scene
+	leader *command.Acquire
+}
+
+func candidate(owner string) *command.Acquire {
+	return &command.Acquire{Name: "shard", Owner: owner, Candidate: true}
+}
+
+func newRelay(t *testing.T) *relay {
+	s := newScene(t)
+	return &relay{s, s.hold(candidate("replica-0"))}
+}
+
+// passOn ends the term after the time term. The next leader campaigns delay after that end, or before
+// it if delay is negative.
+func (r *relay) passOn(term, delay time.Duration, owner string) {
+	resign := command.FromRelease(&command.Release{Name: "shard", Key: r.leader.GetKey()})
+	r.leader = candidate(owner)
+
+	if delay < 0 {
+		r.pass(term + delay)
+		r.wait(r.leader)
+		r.pass(-delay)
+		r.apply(resign, locktable.Released)
+		return
+	}
+
+	r.pass(term)
+	r.apply(resign, locktable.Released)
+	r.pass(delay)
+	r.hold(r.leader)
+}
+
+// Each step of a rolling deployment moves the shard, and its replicas notice that a moment apart.
+func TestRebalancedShardIsNoFailure(t *testing.T) {
+	r := newRelay(t)
+	delays := []time.Duration{-3 * time.Second, 900 * time.Millisecond, -time.Millisecond, 3 * time.Second}
+
+	for step := 1; step <= 24; step++ {
+		r.passOn(4*time.Second, delays[step%len(delays)], fmt.Sprint("replica-", step%3))
+		r.want("shard", "")
+	}
+}
+
+func TestFailuresAreReportedLateOnlyIfTheyLookLikeHandovers(t *testing.T) {
+	for name, c := range map[string]struct {
+		replicas    int
+		term, delay time.Duration
+		wantAfter   int
+	}{
+		"one replica":                {1, 3 * time.Second, 3 * time.Second, 6},
+		"two fail at once":           {2, time.Millisecond, time.Second, 6},
+		"two fail after 30 s":        {2, 30 * time.Second, -27 * time.Second, 7},
+		"a restart takes 10 s":       {100, 3 * time.Second, 10 * time.Second, 6},
+		"two fail as one comes back": {2, 3 * time.Second, time.Millisecond, usualHolds},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRelay(t)
+			for terms := 1; terms <= 2*usualHolds; terms++ {
+				r.passOn(c.term, c.delay, fmt.Sprint("replica-", terms%c.replicas))
+				if isReported := len(r.findings("shard")) > 0; isReported != (terms >= c.wantAfter) {
+					t.Fatalf("after %d terms: got the findings %+v", terms, r.findings("shard"))
+				}
+			}
+		})
+	}
+}
