@@ -124,6 +124,17 @@ func TestSecondPauseNeverShortensAPauseUnseen(t *testing.T) {
 	}
 }
 
+// The advice to resume the job would let it run, so only whoever asks for a shorter pause gets it.
+func TestRejectedPauseThatShortensNothingAdvisesNoResume(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		j.at("11-04 02:30").succeed(nightly)
+		if detail := j.control("pause", "").reject("pause", `{"reason":"corrupt"}`); strings.Contains(detail, "To shorten") {
+			t.Errorf("the error is %q", detail)
+		}
+	})
+}
+
 func TestPauseThatHasEndedRestrictsNoLaterOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newJob(t)
@@ -264,10 +275,13 @@ func TestPauseCountsOnceAgainstMaxRequests(t *testing.T) {
 
 		srv.OK("POST", "/v1/tasks/job/pause", `{"owner":"ann","reason":"corrupt"}`, bearer("ops")...)
 		time.Sleep(time.Second)
-		srv.Problem(409, apierr.CodeTaskChanged, "POST", "/v1/tasks/job/pause", "", bearer("ops")...)
+		rejection := srv.Problem(409, apierr.CodeTaskChanged, "POST", "/v1/tasks/job/pause", `{"duration":60}`, bearer("ops")...)
 		srv.Problem(429, apierr.CodeTooFast, "POST", "/v1/tasks/job/pause", "", bearer("ops")...)
 
-		// Another access token can repeat the owner.
+		// Another access token can repeat the owner, which the error must give without its identity.
+		if detail := fmt.Sprint(rejection["detail"]); !strings.Contains(detail, `the owner "ann".`) {
+			t.Errorf("the error is %q", detail)
+		}
 		srv.OK("POST", "/v1/tasks/job/pause", `{"owner":"ann","reason":"corrupt","duration":60}`, bearer("host")...)
 	})
 }
