@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager, suppress
 from typing import Annotated
 
 from doubledutch import DoubleDutchError, fence
-from doubledutch.aio import Client, Lease
+from doubledutch.aio import Client, Job, Lease
 from fastapi import FastAPI, HTTPException, Path, Request
 from fastapi.responses import JSONResponse
 from psycopg import AsyncConnection
@@ -26,7 +26,8 @@ pool = AsyncConnectionPool(open=False, kwargs={"options": "-c idle_in_transactio
 @asynccontextmanager
 async def lifespan(app: FastAPI) -> AsyncIterator[None]:
     # At shutdown, the leader finishes its batch and resigns. The pool closes after that.
-    async with pool, await dd.lead("shop/invoices", number_invoices):
+    async with pool, await dd.lead("shop/invoices", number_invoices) as job:
+        app.state.invoicing = job
         yield
 
 
@@ -37,6 +38,15 @@ app = FastAPI(lifespan=lifespan)
 async def try_again(request: Request, error: Exception) -> JSONResponse:
     """Responds if the lock is busy, unavailable or lost. The caller repeats its request."""
     return JSONResponse({"detail": str(error)}, status_code=503)
+
+
+@app.get("/health")
+async def health() -> JSONResponse:
+    """Tells the monitoring what this replica's job is doing. A standby is healthy."""
+    job: Job = app.state.invoicing
+    state, error = job.state, job.last_error
+    status = {"state": state} if error is None else {"state": state, "last_error": repr(error)}
+    return JSONResponse({job.name: status}, status_code=503 if state in ("failing", "stopped") else 200)
 
 
 @asynccontextmanager

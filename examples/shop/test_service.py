@@ -36,7 +36,19 @@ def await_invoice(db: psycopg.Connection, order_id: str) -> int:
     pytest.fail(f"the order {order_id} has no invoice")
 
 
-def test_invoicing_resumes_after_a_lost_lease(db: psycopg.Connection, dd_server: Server) -> None:
+def await_health(shop: TestClient, state: str) -> tuple[int, str]:
+    """Returns the HTTP status and the last error, once the job has this state."""
+    deadline = time.monotonic() + 60
+    while time.monotonic() < deadline:
+        response = shop.get("/health")
+        job = response.json()["shop/invoices"]
+        if job["state"] == state:
+            return response.status_code, job.get("last_error", "")
+        time.sleep(0.05)
+    pytest.fail(f"the job is never {state}")
+
+
+def test_invoicing_survives_a_lost_lease_and_shows_a_failure(db: psycopg.Connection, dd_server: Server) -> None:
     with TestClient(app) as shop:
         shop.put("/customers/alice/orders/first", json={"amount": 30}).raise_for_status()
         assert await_invoice(db, "first") == 1
@@ -45,3 +57,10 @@ def test_invoicing_resumes_after_a_lost_lease(db: psycopg.Connection, dd_server:
 
         shop.put("/customers/alice/orders/second", json={"amount": 12}).raise_for_status()
         assert await_invoice(db, "second") == 2
+        assert await_health(shop, "leading") == (200, "")
+
+        db.execute("ALTER TABLE orders RENAME TO old_orders")
+
+        status, error = await_health(shop, "failing")
+        assert status == 503
+        assert 'relation "orders" does not exist' in error

@@ -1,11 +1,13 @@
 // The shop's worker. One replica credits loyalty points, and one of them adds up the sales each night.
 import { once } from "node:events";
+import { createServer } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Client, type Lease, takeFence } from "@doubledutch-lock/client/node";
+import { Client, type Job, type Lease, takeFence } from "@doubledutch-lock/client/node";
 import pg from "pg";
 
 const BATCH_SIZE = 100;
 const IDLE_MS = 250;
+const HEALTH_PORT = Number(process.argv[2] ?? 9001);
 
 const dd = new Client();
 const pool = new pg.Pool({ idle_in_transaction_session_timeout: 60_000 });
@@ -64,11 +66,20 @@ async function addUpSales(): Promise<void> {
 }
 
 const shutdown = Promise.race([once(process, "SIGTERM"), once(process, "SIGINT")]);
-const jobs = [
-	await dd.lead("shop/points", creditPoints),
-	await dd.schedule("shop/daily-sales", addUpSales, { cron: "30 2 * * *" }),
-];
+const points = await dd.lead("shop/points", creditPoints);
+const sales = await dd.schedule("shop/daily-sales", addUpSales, { cron: "30 2 * * *" });
+const jobs = [points, sales];
+
+// Tells the monitoring what this replica's jobs are doing. A standby is healthy.
+const health = createServer((_, response) => {
+	const isHealthy = jobs.every((job) => job.state !== "failing" && job.state !== "stopped");
+	const status = (job: Job) => ({ state: job.state, last_error: job.lastError?.message });
+	response.writeHead(isHealthy ? 200 : 503, { "Content-Type": "application/json" });
+	response.end(JSON.stringify({ "shop/points": status(points), "shop/daily-sales": status(sales) }));
+}).listen(HEALTH_PORT, "127.0.0.1");
 
 await shutdown;
 await Promise.all(jobs.map((job) => job.stop())); // waits for the batch, and for a running report
+health.close();
+health.closeAllConnections();
 await pool.end();

@@ -63,8 +63,12 @@ func installShop(t *testing.T) (dir string) {
 func testShopReadme(t *testing.T, dir string, env []string) {
 	runner := document.Start(t, program)
 	runner.Env = env
-	addresses := harness.FreeAddresses(2)
-	freePorts := strings.NewReplacer("8001", portOf(t, addresses[0]), "8002", portOf(t, addresses[1]))
+	ports := []string{"8001", "8002", "9001", "9002"}
+	var replacements []string
+	for i, address := range harness.FreeAddresses(len(ports)) {
+		replacements = append(replacements, ports[i], portOf(t, address))
+	}
+	freePorts := strings.NewReplacer(replacements...)
 
 	for _, mark := range []string{document.RunMark, "<!-- test -->"} {
 		blocks, err := document.Read(shopReadme, mark)
@@ -124,7 +128,7 @@ func (s *shop) deploy(t *testing.T, i int) shopReplica {
 
 	replica := shopReplica{
 		"shop/invoices": s.start(t, "uvicorn", "service:app", "--no-access-log", "--port", portOf(t, s.addresses[i])),
-		"shop/points":   s.start(t, "node", "worker.ts"),
+		"shop/points":   s.start(t, "node", "worker.ts", "0"), // any port for its health endpoint
 	}
 	for election, process := range replica {
 		harness.Eventually(t, "the replica takes part in "+election, func() bool { return s.takesPart(t, election, process) })
