@@ -12,6 +12,7 @@ var expectations = []string{"want", "says", "within", "lasts", "permits", "block
 var runnerFields = map[string][]string{
 	"rival":      {"name", "wait"},
 	"break":      {"name", "now"},
+	"ask":        {"name"},
 	"change_ttl": {"name", "key", "ttl"},
 	"complete":   {"name", "key"},
 	"fail":       {"name", "key"},
@@ -48,6 +49,7 @@ var runnerFields = map[string][]string{
 	"stop":           {"replica", "background"},
 	"await_stop":     {"replica"},
 	"job_state":      {"replica"},
+	"job_status":     {"replica"},
 	"crash":          {"replica", "signal"},
 	"logged":         {"replica", "name", "at_least"},
 	"journal":        {"lines", "more", "finish"},

@@ -14,6 +14,7 @@ import (
 
 // lead runs the op "lead" of the driver protocol with the Go client.
 func (d *goDriver) lead(ctx context.Context, r request) error {
+	options := append(popLockOptions(r), d.recordStatus(r["job"]))
 	ctx, cancel := d.untilStopped(ctx, pop(r, "job"))
 	defer cancel()
 
@@ -39,7 +40,7 @@ func (d *goDriver) lead(ctx context.Context, r request) error {
 		}
 		return nil
 	}
-	return lookUp[*client.Client](d, pop(r, "client")).Lead(ctx, pop(r, "name").(string), value, work, popLockOptions(r)...)
+	return lookUp[*client.Client](d, pop(r, "client")).Lead(ctx, pop(r, "name").(string), value, work, options...)
 }
 
 func appendLine(path, line string) {

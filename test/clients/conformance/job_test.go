@@ -4,6 +4,7 @@ package conformance
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -12,6 +13,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
 // This file has the steps for jobs that run by themselves. README.md describes them.
@@ -58,6 +61,8 @@ func (r *run) performJobStep(step request, want any) reply {
 		return r.awaitJob(replica)
 	case "job_state":
 		return reply{"ended": len(r.pending[replica]) > 0}
+	case "job_status":
+		return r.awaitStatus(replica, want)
 	case "crash":
 		delete(r.pending, replica)
 		step["job"] = replica + "-job"
@@ -155,6 +160,23 @@ func (r *run) stopJobs() {
 func (r *run) awaitJob(replica string) reply {
 	defer delete(r.pending, replica)
 	return r.await(r.pending[replica])
+}
+
+// awaitStatus waits until the status of a replica's job matches want, and returns it with its last error as
+// the message. The driver may not know the job at first.
+func (r *run) awaitStatus(replica string, want any) (got reply) {
+	// After a timeout, the caller reports how the last reply differs.
+	_ = harness.Poll(hang/2, pollInterval, func() error {
+		got = r.jobs.replicas[replica](request{"op": "job_status", "job": replica + "-job"})
+		got["has_error"] = got["last_error"] != nil
+		if got["error"] != "unsupported" && !matches(got, want) {
+			return errors.New("the status differs")
+		}
+		return nil
+	})
+
+	got["message"] = cmp.Or(got["message"], got["last_error"])
+	return got
 }
 
 // linesAbout returns the levels of the lines that a replica has logged about a job, and their text as

@@ -7,19 +7,22 @@ import (
 	"slices"
 )
 
-// stops is the table for the rule that work which has heard a request to stop has not succeeded, and
-// that work which cannot have heard it has. Each cause meets two functions, which both return
-// normally: one that obeys the request, and one that ignores it and finishes.
+// stops is the table for the rule that work which has received a request to stop has not succeeded, and
+// that work which has not received one has. Each cause meets three functions, which all return normally:
+//
+//   - "obeys" returns when it receives the request.
+//   - "ignores" never looks for one, and finishes after it.
+//   - "uses early" looks for one before there is any, as a first query would, and finishes after it.
 var stops = []struct {
 	cause   string
 	options request // of the op "stoppable_once"
 	before  request // a step before the call, if any
 	during  request // a step while the function runs, if any
 
-	failure string // of the call, if the function has heard the request
-	// refusesSuccess is set if the server rejects the success of a function that has heard nothing.
+	failure string // of the call, if the function has received the request
+	// refusesSuccess is set if the server rejects the success of a function that has received nothing.
 	refusesSuccess bool
-	// interruptedIn lists the clients in which even a function that ignores the request has heard it.
+	// interruptedIn lists the clients in which even a function that ignores the request has received it.
 	interruptedIn []string
 }{
 	{
@@ -55,12 +58,19 @@ var stops = []struct {
 // stopScenarios returns the scenarios of the table stops for one driver. Their numbers start at first.
 func stopScenarios(d driver, first int) (all []scenario) {
 	for _, stop := range stops {
-		for _, function := range []string{"obeys", "ignores"} {
+		for _, function := range []string{"obeys", "ignores", "uses early"} {
+			if function == "uses early" && d.processPerCall { // a command has no context or signal to pass on
+				continue
+			}
+
 			s := scenario{Name: "stops/" + stop.cause + "/" + function, Idle: true, Timed: true, stretch: 1}
 			add := func(steps ...request) { s.Steps = append(s.Steps, steps...) }
 
 			call := request{"op": "stoppable_once", "name": "$t", "ttl": 4, "lease": "l", "background": true}
 			call["obeys"] = function == "obeys"
+			if function == "uses early" {
+				call["uses_early"] = true
+			}
 			maps.Copy(call, stop.options)
 
 			if stop.before != nil {

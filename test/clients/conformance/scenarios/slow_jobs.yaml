@@ -71,6 +71,19 @@
     - {op: starts, at_least: 1}
     - {op: stop}
 
+# The outage is shorter than the retry timeout.
+- name: rejection after a short outage at the start
+  each: [page_404, forbidden]
+  idle: true
+  timed: true
+  servers: [down]
+  steps:
+    - {op: fault, kind: "{each}", method: POST, times: 1}
+    - {op: schedule, name: $t, every: 7776000}
+    - {op: come_up, after: 4}
+    - {op: starts, at_least: 1}
+    - {op: stop}
+
 - name: later failure of all requests
   each: [reset, no_leader, unauthorized, no_route]
   idle: true

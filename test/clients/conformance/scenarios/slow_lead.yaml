@@ -24,3 +24,15 @@
     - {op: break, name: $e}
     - {op: journal, lines: [a begin, a stop, a end, a begin]}
     - {op: logged, name: $e, at_least: 1, want: {levels: [warning]}}
+
+# The outage is shorter than the retry timeout.
+- name: rejection after a short outage at the start
+  each: [page_404, forbidden]
+  idle: true
+  timed: true
+  servers: [down]
+  steps:
+    - {op: fault, kind: "{each}", method: POST, times: 1}
+    - {op: lead, name: $e, ttl: 3600}
+    - {op: come_up, after: 4}
+    - {op: journal, lines: [a begin]}
