@@ -67,8 +67,8 @@ func TestEveryJARHasTheLicence(t *testing.T) {
 
 	jars, err := filepath.Glob(filepath.Join(r.work, "maven/io/github/doubledutch-lock/*/*/*.jar"))
 	must(t, err)
-	if len(jars) < 12 {
-		t.Errorf("got %d JARs, want classes, sources and Javadoc for each of four modules", len(jars))
+	if len(jars) < 15 {
+		t.Errorf("got %d JARs, want classes, sources and Javadoc for each of five modules", len(jars))
 	}
 	for _, path := range jars {
 		t.Run(filepath.Base(path), func(t *testing.T) {

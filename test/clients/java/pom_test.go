@@ -6,6 +6,7 @@ import (
 	"encoding/xml"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 )
 
@@ -21,6 +22,7 @@ func TestPOMsHaveMavenCentralMetadata(t *testing.T) {
 		SCMConnection string   `xml:"scm>connection"`
 		SCMURL        string   `xml:"scm>url"`
 		Modules       []string `xml:"modules>module"`
+		ExtraModules  []string `xml:"profiles>profile>modules>module"`
 	}
 	read := func(module string) (p pom) {
 		data, err := os.ReadFile(filepath.Join(root, "clients", "java", module, "pom.xml"))
@@ -37,7 +39,7 @@ func TestPOMsHaveMavenCentralMetadata(t *testing.T) {
 		"url": parent.URL, "license": parent.License, "developer": parent.Developer,
 		"scm connection": parent.SCMConnection, "scm url": parent.SCMURL,
 	}
-	for _, module := range append(parent.Modules, ".") {
+	for _, module := range slices.Concat(parent.Modules, parent.ExtraModules, []string{"."}) {
 		p := read(module)
 		required["name of "+module], required["description of "+module] = p.Name, p.Description
 	}

@@ -76,6 +76,6 @@ for file in $(find io -type f ! -name '*.md5' ! -name '*.sha1' ! -name '*.asc');
 	gpg --quiet --verify "$file.asc" "$file"
 	case $file in *-0.0.2.jar) ls "${file%.jar}"-{sources,javadoc}.jar ;; esac
 done`)
-	shell(t, absolute(t, "clients/java"), nil, `mvn --batch-mode --quiet \
+	shell(t, absolute(t, "clients/java"), nil, `mvn --batch-mode --quiet -Pspring-boot \
 		org.kordamp.maven:pomchecker-maven-plugin:1.14.0:check-maven-central >&2`)
 }
