@@ -3,7 +3,7 @@
 package java
 
 import (
-	"os/exec"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/test/support/document"
+	"github.com/doubledutch-lock/doubledutch/test/support/external"
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
-// minRunInterval tells two periods of a job from two runs in one. A job keeps its lock for 15 seconds,
-// but its instance may log the start much later than it got the lock.
-const minRunInterval = 5 * time.Second
+// leastStarterTests is how many of the starter's JUnit tests must pass.
+const leastStarterTests = 27
 
 // loggedAt returns the sorted times of the lines in Spring Boot's logs that contain text.
 func loggedAt(t *testing.T, text string, logs ...*harness.Output) (times []time.Time) {
@@ -40,58 +40,79 @@ func loggedAt(t *testing.T, text string, logs ...*harness.Output) (times []time.
 	return times
 }
 
-// testSpringBoot builds examples/spring-boot outside the repository, starts two instances, and
-// kills one in the middle of a job. The other must take over both jobs, and no job may run twice in a
-// period.
+// testSpringBoot tests the starter, which the other builds leave out, and the example that uses it.
 func testSpringBoot(t *testing.T, w *workspace) {
+	t.Run("starter", func(t *testing.T) { testStarter(t, w) })
+	t.Run("example", func(t *testing.T) { testSpringBootExample(t, w) })
+}
+
+// buildStarter runs Maven on the starter and the modules that it needs.
+func (w *workspace) buildStarter(t *testing.T, args ...string) (string, error) {
+	t.Helper()
+	selection := []string{"-Pspring-boot", "--projects", "spring-boot-starter", "--also-make"}
+	return w.maven(t, filepath.Join(w.clone(), "clients", "java"), append(selection, args...)...)
+}
+
+// testStarter compiles the starter with the compiler's linters, and runs its JUnit tests.
+func testStarter(t *testing.T, w *workspace) {
+	output, err := w.buildStarter(t, "-Pcheck", "test")
+
+	reports := filepath.Join(w.clone(), "clients", "java", "spring-boot-starter", "target", "surefire-reports")
+	files, _ := filepath.Glob(filepath.Join(reports, "TEST-*.xml"))
+	var passed, selected int
+	for _, file := range files {
+		passedInFile, selectedInFile := replayReport(t, file)
+		passed += passedInFile
+		selected += selectedInFile
+	}
+	if err != nil {
+		t.Fatalf("mvn: %v\n%s", err, output)
+	}
+	external.RequirePassed(t, passed, selected, leastStarterTests)
+}
+
+// testSpringBootExample builds examples/spring-boot outside the repository, where it has neither
+// Actuator nor a tracer. It kills an instance that is running both jobs, and another must take over.
+func testSpringBootExample(t *testing.T, w *workspace) {
+	if output, err := w.buildStarter(t, "install"); err != nil {
+		t.Fatalf("mvn: %v\n%s", err, output)
+	}
 	home := filepath.Join(w.dir, "elsewhere")
-	if out, err := exec.CommandContext(t.Context(), "cp", "-a", filepath.Join(w.clone(), "examples", "spring-boot"), home).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+	if err := os.CopyFS(home, os.DirFS(filepath.Join(w.clone(), "examples", "spring-boot"))); err != nil {
+		t.Fatal(err)
 	}
 	if output, err := w.maven(t, home, "package"); err != nil {
 		t.Fatalf("mvn: %v\n%s", err, output)
 	}
+
 	server := document.Start(t, w.program)
-	var instances []*harness.Process
-	var logs []*harness.Output
-	for range 2 {
-		instance, log := harness.Background(t, harness.Command{
+	start := func(invoicesDuration string) (*harness.Process, *harness.Output) {
+		return harness.Background(t, harness.Command{
 			Argv: []string{
 				"java", "-XX:TieredStopAtLevel=1", "-jar", filepath.Join(home, "target", "jobs-1.jar"),
-				// The invoices cannot finish before the kill, and leave a thread for the report.
-				"--invoices.duration=1h", "--spring.task.scheduling.pool.size=2",
+				"--invoices.duration=" + invoicesDuration,
 			},
 			Env: []string{"DOUBLEDUTCH_SERVER=http://" + server.Address},
 		})
-		instances = append(instances, instance)
-		logs = append(logs, log)
+	}
+	awaitLine := func(log *harness.Output, text string) {
+		t.Helper()
+		harness.EventuallyWithin(t, hang, "the log has "+text, func() bool { return strings.Contains(log.String(), text) })
 	}
 
-	harness.EventuallyWithin(t, hang, "the invoices have started", func() bool {
-		return len(loggedAt(t, "invoices: started", logs...)) > 0
-	})
-	victim := 0
-	if strings.Contains(logs[1].String(), "invoices: started") {
-		victim = 1
+	victim, victimLog := start("1h")
+	awaitLine(victimLog, "invoices: started")
+	awaitLine(victimLog, "outbox: sending")
+
+	_, survivorLog := start("0s")
+	awaitLine(survivorLog, "Started Jobs")
+	if log := survivorLog.String(); strings.Contains(log, "fencing token") {
+		t.Errorf("both instances are running a job:\n%s", log)
 	}
-	if err := instances[victim].Signal(syscall.SIGKILL); err != nil {
+
+	if err := victim.Signal(syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	<-instances[victim].Ended()
-
-	survivor := logs[1-victim]
-	reports := len(loggedAt(t, "report: finished", survivor))
-	harness.EventuallyWithin(t, hang, "the surviving instance has run both jobs", func() bool {
-		return strings.Contains(survivor.String(), "invoices: started") && len(loggedAt(t, "report: finished", survivor)) > reports
-	})
-
-	for _, job := range []string{"invoices", "report"} {
-		starts := loggedAt(t, job+": started with fencing token", logs...)
-		for i := 1; i < len(starts); i++ {
-			if starts[i].Sub(starts[i-1]) < minRunInterval {
-				t.Errorf("%s has run twice in one period, at %v and at %v", job, starts[i-1], starts[i])
-			}
-		}
-	}
-	t.Logf("killed:\n%s\nsurvivor:\n%s", logs[victim], survivor)
+	awaitLine(survivorLog, "invoices: finished")
+	awaitLine(survivorLog, "outbox: sending")
 }

@@ -1,0 +1,9 @@
+import io.github.doubledutch.Lease;
+import java.util.concurrent.CountDownLatch;
+
+/** The leader's work. */
+public class Outbox {
+	public void run(Lease lease, CountDownLatch stop) throws InterruptedException {
+		stop.await();
+	}
+}
