@@ -23,7 +23,7 @@ func TestJavaClientKeepsPublicTypesAndMembers(t *testing.T) {
 }
 
 // javaSurface lists the public and protected declarations of the client and of ddtest. It leaves
-// out the three classes that only compile against JUnit, ShedLock or Spring, so it needs no Maven.
+// out the classes that only compile against JUnit, ShedLock or Spring, so it needs no Maven.
 func javaSurface(t *testing.T, tr tree) surface {
 	const pkg = "io/github/doubledutch"
 	glob := func(patterns ...string) (files []string) {
