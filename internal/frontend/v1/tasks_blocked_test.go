@@ -44,6 +44,22 @@ func TestBlockedRetryGivesItsReasonAndAsksOften(t *testing.T) {
 	}
 }
 
+func TestTaskDescribesItsAttemptAfterAReplicaHasGivenUpTheRetry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		j.at("11-04 02:30").claim(nightly, "status=claimed")
+		time.Sleep(time.Minute)
+		j.srv.OK("POST", "/v1/tasks/t/fail", `{"key":"`+j.key+`"}`)
+
+		j.at("11-04 03:00").reserve(nightly).at("11-04 03:01")
+		j.srv.OK("POST", "/v1/tasks/t/fail", `{"key":"`+j.key+`"}`)
+
+		const want = "owner=host since=2126-11-04T02:30:00.000Z ended=2126-11-04T02:31:00.000Z"
+		wantFields(t, j.show(), want)
+		wantFields(t, parts(t, j.srv.OK("GET", "/v1/tasks", ""), "tasks")[0], want)
+	})
+}
+
 func (j *job) wantBlocked() {
 	j.Helper()
 	texts, advice := j.findingTexts()
