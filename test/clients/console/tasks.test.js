@@ -319,6 +319,18 @@ test("a retry that cannot get its lock leaves the failed attempt's facts, and li
 	}
 });
 
+test("a blocked job's page works although its lock cannot be read", async (t) => {
+	const server = await serve(t);
+	await runTask(server, "report", { every: year }, "fail");
+	await server.request("POST", "/v1/tasks/report", { every: year, cannot_start: "the lock is held by dead-host; 0 waiting" });
+
+	const page = await open(t, server.url + "/#/tasks", { clock: Date.now(), expectedErrors: /ERR_FAILED/ });
+	await page.route("**/v1/locks/**", (route) => route.abort());
+	await page.getByRole("link", { name: "report" }).click();
+	await nextRefresh(page);
+	assert.match(await page.locator("main").innerText(), /blocked at the latest call/);
+});
+
 test("a reserved retry is not shown with the error of the attempt before it", async (t) => {
 	const server = await serve(t), job = { every: year, retry_delay: 0, max_attempts: 3 };
 	await runTask(server, "report", job, "fail", { error: "disk full" });
