@@ -223,7 +223,13 @@ class TlsStreamTest {
 		Future<Reply> reply = send("127.0.0.1");
 		SSLSocket connection = accept();
 		readRequest(connection);
-		respond(connection, "x".repeat(100_000), reply);
+		String body = "x".repeat(9_000);
+		for (String record : List.of("HTTP/1.1 200 OK\r\nContent-Length: 9000\r\n\r\n", body)) {
+			connection.getOutputStream().write(record.getBytes(UTF_8));
+		}
+		listener.close(); // so that a retry fails at once
+
+		assertEquals(body, assertInstanceOf(Reply.Received.class, resultOf(reply)).text());
 	}
 
 	@Test
