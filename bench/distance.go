@@ -117,6 +117,21 @@ type distantCluster struct {
 
 // with starts the system, runs work, and fails if the leader has changed meanwhile.
 func (s distantSystem) with(ctx context.Context, o *options, shared string, d distance, work func(context.Context, *distantCluster) error) error {
+	return s.withAnyLeader(ctx, o, shared, d, func(ctx context.Context, c *distantCluster) error {
+		if err := work(ctx, c); err != nil {
+			return err
+		}
+
+		last, err := s.leader(ctx, c.service)
+		if err == nil && last != c.urls[len(c.urls)-1] {
+			return fmt.Errorf("the leader of %s changed during the measurement", s.name)
+		}
+		return err
+	})
+}
+
+// withAnyLeader is like with, but lets the leader change.
+func (s distantSystem) withAnyLeader(ctx context.Context, o *options, shared string, d distance, work func(context.Context, *distantCluster) error) error {
 	start := func(ctx context.Context, h *host) (*service, error) {
 		h.roundTrip = d.roundTrip
 		return s.start(ctx, h)
@@ -131,15 +146,7 @@ func (s distantSystem) with(ctx context.Context, o *options, shared string, d di
 
 		afterLeader := slices.Index(b.service.urls, leader) + 1
 		urls := slices.Concat(b.service.urls[afterLeader:], b.service.urls[:afterLeader])
-		if err := work(ctx, &distantCluster{bench: b, system: s, urls: urls}); err != nil {
-			return err
-		}
-
-		last, err := s.leader(ctx, b.service)
-		if err == nil && last != leader {
-			return fmt.Errorf("the leader of %s changed during the measurement", s.name)
-		}
-		return err
+		return work(ctx, &distantCluster{bench: b, system: s, urls: urls})
 	})
 }
 

@@ -7,6 +7,7 @@
 // -scale, the command instead measures how one durable node behaves with up to a million locks.
 // With -memory, it finds the server limits with which a node fits a given amount of memory.
 // With -overload, it offers DoubleDutch and etcd several times their capacity.
+// With -renewals, it measures what one client with many leases costs the others on a distant cluster.
 // With -beside, it compares the server's CPU time with that of another DoubleDutch binary.
 //
 // The command starts and stops all servers itself, on free loopback ports and in a temporary

@@ -28,6 +28,10 @@ type options struct {
 	distance bool
 	memory   bool
 	overload bool
+	renewals bool
+	at       string
+	ceiling  int
+	hold     int
 	quota    int
 	waiters  int
 	most     int
@@ -48,6 +52,10 @@ func main() {
 	flag.BoolVar(&o.distance, "distance", false, "compare with etcd when the nodes are far apart")
 	flag.BoolVar(&o.memory, "memory", false, "check that the default server limits fit 256MiB, 1GiB and 2GiB of memory; -only selects among these sizes")
 	flag.BoolVar(&o.overload, "overload", false, "compare with etcd when the load exceeds the capacity")
+	flag.BoolVar(&o.renewals, "renewals", false, "measure a client with many leases on a distant cluster; -only selects among ceiling, half and twice")
+	flag.StringVar(&o.at, "at", "", "with -renewals, measure only at the leader or only at a follower")
+	flag.IntVar(&o.ceiling, "ceiling", 0, "with -renewals, assume this ceiling in leases, instead of searching for it")
+	flag.IntVar(&o.hold, "hold", 0, "used by -renewals to start a subprocess with this many leases")
 	flag.IntVar(&o.quota, "quota", 0, "used by -overload to start a subprocess that limits the CPU time of this process ID")
 	flag.IntVar(&o.waiters, "waiters", 0, "used by -memory to start a subprocess with this many waiters")
 	flag.IntVar(&o.most, "most", 1_000_000, "with -scale, the largest size to measure")
@@ -69,6 +77,10 @@ func main() {
 		mode = checkMemory
 	case o.overload:
 		mode = compareOverloads
+	case o.renewals:
+		mode = measureRenewals
+	case o.hold > 0:
+		mode = holdLeases
 	case o.quota > 0:
 		mode = enforceQuota
 	case o.waiters > 0:
