@@ -72,7 +72,7 @@ class LeadCase(FakeCase):
 
 
 class OutageTest(unittest.TestCase):
-    """A standby is queued at second 1, in virtual time. Its try timeout is 3 s."""
+    """A standby campaigns from second 0, in virtual time. Its try timeout is 3 s, and a response takes 1 s."""
 
     def states(self, outage: tuple[float, float], reply: Reply | None, *seconds: float) -> list[str]:
         """Returns the job's states at these times, if requests get `reply` during the outage."""
@@ -101,6 +101,12 @@ class OutageTest(unittest.TestCase):
                 self.assertEqual(self.states((10, 60), reply, 9, 25, 59, 70), ["standby", "failing", "failing", "standby"])
                 self.assertIsInstance(self.job.last_error, error)
                 self.assertRegex("\n".join(logs.output), r"\AERROR.*still trying.*\nWARNING.*again\Z")
+
+    def test_campaign_that_begins_in_an_outage_is_failing_before_its_retry_timeout(self) -> None:
+        with self.assertLogs("doubledutch"):
+            self.assertEqual(
+                self.states((0, 10), TransportFailure("refused", False), 2, 6, 14), ["standby", "failing", "standby"]
+            )
 
     def test_ordinary_failover_is_no_failure(self) -> None:
         with self.assertNoLogs("doubledutch"):
