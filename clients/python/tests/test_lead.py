@@ -351,6 +351,50 @@ class AsyncioTest(LeadCase):
             (was_stop_set, self.logged()), ([True], ["the lock 'leader' is lost: An operator has broken it. (broken)"])
         )
 
+    def test_idle_leader_sleeps_until_each_reason_to_stop(self) -> None:
+        reasons: dict[str, Callable[[Any, aio.Lease], Any]] = {
+            "a release": lambda job, lease: lease.release(),
+            "a handover": lambda job, lease: lease.hand_over("successor"),
+            "a cancellation of the job": lambda job, lease: asyncio.sleep(0, job._repeater.cancel()),
+        }
+        watch = self.enterContext(mock.patch.object(leading.Term, "watch", autospec=True, side_effect=leading.Term.watch))
+        terms: asyncio.Queue[tuple[aio.Lease, asyncio.Event]] = asyncio.Queue()
+
+        async def work(lease: aio.Lease, stop: asyncio.Event) -> None:
+            terms.put_nowait((lease, stop))
+            await stop.wait()
+
+        async def main(dd: aio.Client) -> None:
+            loop = asyncio.get_running_loop()
+            for reason, cause in reasons.items():
+                async with await dd.lead("leader", work, ttl=TTL) as job:
+                    lease, stop = await terms.get()
+                    watch.reset_mock()
+                    with mock.patch.object(loop, "time", return_value=loop.time() + 1):
+                        for _ in range(3):
+                            await asyncio.sleep(0)
+                    self.assertEqual(watch.call_count, 0, reason)
+
+                    await cause(job, lease)
+                    await stop.wait()
+
+        self.run_with_client(main)
+
+    def test_slow_stop_is_logged_without_a_further_event(self) -> None:
+        has_begun = asyncio.Event()
+
+        async def work(lease: aio.Lease, stop: asyncio.Event) -> None:
+            has_begun.set()
+            await until(self.logged)
+
+        async def main(dd: aio.Client) -> None:
+            async with await dd.lead("leader", work, ttl=TTL):
+                await has_begun.wait()
+
+        with mock.patch.object(leading, "SLOW_STOP", 0.01):
+            self.run_with_client(main)
+        self.assertEqual(self.logged(), ["the leader of election 'leader' was told to stop 0.01 s ago, but has not returned"])
+
     def test_cancelled_stop_cancels_a_function_that_ignores_the_signal(self) -> None:
         steps: list[str] = []
 

@@ -5,15 +5,17 @@ the function therefore ends only that term.
 """
 
 import asyncio
+import contextlib
 import math
 from collections.abc import Awaitable, Callable
 
 from ..errors import Refused
+from ..exit import signals
 from ..locks.acquiring import Acquisition
 from ..locks.options import LockOptions
 from ..tasks import job_checks
 from ..tasks.leading import Candidacy, Term
-from ..tasks.lifecycle import STOP_POLL_INTERVAL, JobSet
+from ..tasks.lifecycle import JobSet
 from ..values import tracing
 from ..values.interruptions import is_interruption
 from .job import Job
@@ -35,6 +37,7 @@ class ElectionJob(Candidacy, Job):
         self._acquire = acquire
         self._function = function
         self._next_campaign = -math.inf
+        self._next_watch: asyncio.TimerHandle | None = None
         self._first_result: asyncio.Future[Refused | None] = self._loop.create_future()
 
     async def _start(self) -> None:
@@ -46,6 +49,7 @@ class ElectionJob(Candidacy, Job):
                 self._first_result.set_result(None)
             self._repeater = self._runner.start(self._repeat())
             self._repeater.add_done_callback(lambda _: self._let_lead_return())  # another task may stop the job
+            self._repeater.add_done_callback(lambda _: self._watch_term())  # or cancel it
             if rejection := await self._first_result:
                 raise rejection
         except BaseException:
@@ -91,11 +95,15 @@ class ElectionJob(Candidacy, Job):
         stop = asyncio.Event()
         term = self._term = Term(self._settings, lease, stop, self._record_end_of_work)
         self._on_response()
+        lease._on_release = self._wake
+        signals.wakers.add(self._wake)
         try:
             await self._serve_term(term, lease, stop)
         finally:
+            signals.wakers.discard(self._wake)
             term.is_over = True
             self._term = None
+            self._cancel_next_watch()
             self._next_campaign = self._end_of_pause()
 
     async def _serve_term(self, term: Term, lease: Lease, stop: asyncio.Event) -> None:
@@ -104,7 +112,7 @@ class ElectionJob(Candidacy, Job):
             async with lease:
                 await asyncio.sleep(0)  # `lead` returns first
                 if self._is_active():
-                    self._keep_watching(term)
+                    self._watch_term()
                     await self._call(term, lease, stop)
         except BaseException as error:  # the term has logged it, and the lease's block has seen it
             if isinstance(error, (asyncio.CancelledError, GeneratorExit, KeyboardInterrupt)) or is_interruption(error):
@@ -124,15 +132,23 @@ class ElectionJob(Candidacy, Job):
             raise
         term.end(None, self._is_ending())
 
-    def _keep_watching(self, term: Term) -> None:
-        """Notices what has no callback: the application's own release or handover, a signal, and a slow stop."""
-        if not term.is_over:
-            term.watch(self._is_ending())
-            self._loop.call_later(STOP_POLL_INTERVAL, self._keep_watching, term)
+    def _wake(self) -> None:
+        """Any thread may call it, and so may a signal handler."""
+        with contextlib.suppress(RuntimeError):  # the loop is closed
+            self._loop.call_soon_threadsafe(self._watch_term)
 
     def _watch_term(self) -> None:
-        if self._term is not None:
-            self._term.watch(self._is_ending())
+        self._cancel_next_watch()
+        if self._term is None or self._term.is_over:
+            return
+
+        self._term.watch(self._is_ending())
+        if (seconds := self._term.seconds_until_watch()) < math.inf:
+            self._next_watch = self._loop.call_later(seconds, self._watch_term)
+
+    def _cancel_next_watch(self) -> None:
+        if self._next_watch is not None:
+            self._next_watch.cancel()
 
     def _let_lead_return(self, rejection: Refused | None = None) -> None:
         if not self._first_result.done():

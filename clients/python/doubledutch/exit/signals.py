@@ -46,6 +46,8 @@ class Mark:
 _open: set[Mark] = set()  # the marks between `begin` and `end`
 _received: list[int] = []  # the signal that will terminate the process, once it has arrived
 _exit_hooks: list[Callable[[], None]] = []
+wakers: set[Callable[[], None]] = set()
+"""The signal handler calls these as soon as `is_terminating` is true."""
 
 
 def begin(task: asyncio.Task[Any] | None = None) -> Mark | None:
@@ -155,6 +157,9 @@ def _on_signal(number: int, _: Any) -> None:
         return
 
     _received.append(number)
+    for wake in wakers.copy():
+        wake()
+
     # Not a daemon thread, so that the interpreter waits for it.
     threading.Thread(target=_exit_after_main, name="doubledutch-exit", daemon=False).start()
 
@@ -200,3 +205,4 @@ if hasattr(os, "register_at_fork"):
     # Python discards signals that a child receives before it has reinitialized. With the default
     # action, the child terminates as the sender expects.
     os.register_at_fork(before=_restore, after_in_parent=_install, after_in_child=_open.clear)
+    os.register_at_fork(after_in_child=wakers.clear)

@@ -28,6 +28,10 @@ class Loss(NamedTuple):
         return cls(str(problem), problem)
 
 
+def _do_nothing() -> None:
+    pass
+
+
 class Expiring(Resource):
     """A lease, session or task claim. It is valid until it is released or lost."""
 
@@ -57,6 +61,8 @@ class Expiring(Resource):
         self._renewal: Renewal | None = None  # None for a lock in a session, which is not renewed
         self._session: Expiring | None = None  # the session that holds this lock
         self._broken: Loss | None = None  # set if it is lost while its session lives on
+        # Wakes the job of `lead` at a release or a handover, by any thread. It may be called more than once.
+        self._on_release: Callable[[], None] = _do_nothing
 
     @property
     def lost(self) -> bool:

@@ -28,10 +28,6 @@ from .options import HoldOptions, SessionOptions, session_acquisition, without_w
 from .releasing import UnconfirmedReleases, clean_up, try_release
 
 
-def _do_nothing() -> None:
-    pass
-
-
 class ThreadedHeld(Expiring):
     """A lease, session or task claim that is renewed in the background."""
 
@@ -42,8 +38,6 @@ class ThreadedHeld(Expiring):
         self._registration: ThreadRegistration | None = None
         # Acquired by the first caller that releases the lease, and never unlocked.
         self._release_started = threading.Lock()
-        # Wakes the job of `lead` at a release or a handover, by any thread. It may be called more than once.
-        self._on_release: Callable[[], None] = _do_nothing
 
     @staticmethod
     def _current_user() -> object:
