@@ -14,7 +14,7 @@ import org.springframework.context.SmartLifecycle;
 import org.springframework.context.annotation.Profile;
 import org.springframework.stereotype.Component;
 
-/** Consumes orders while this replica is the leader. The manual has this lifecycle for all jobs. */
+/** Consumes orders while this replica is the leader. It uses the client without the starter. */
 @Component
 @Profile("consumer")
 class Consumer implements SmartLifecycle {
