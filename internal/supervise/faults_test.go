@@ -283,6 +283,31 @@ func TestStoppedWrapper(t *testing.T) {
 	}
 }
 
+// The grace period and the reserve are both longer than the new TTL, and must not end a command whose
+// lease is still renewed.
+func TestStoppedWrapperAfterTheTTLWasShortened(t *testing.T) {
+	t.Parallel()
+	const script = `echo $$ > leader; deadline() { cut -d ' ' -f 2 /dev/fd/$DOUBLEDUTCH_EXPIRES_FD; }
+first=$(deadline); printf $NEW_TTL > ttl.part; mv ttl.part ttl
+until now=$(deadline); [ "${now%.*}" -lt "${first%.*}" ]; do sleep 0.05; done
+sleep 0.3; echo > followed; while :; do sleep 0.05; done`
+
+	var w *wrapped
+	stall.Repeat(t, shortTTL, func(ttl time.Duration) error {
+		w = wrap(t, "NEW_TTL="+ttl.String()+"; "+script,
+			"-grace", "10m", "-reserve", "5m", "-renewed", "renewed", "-new-ttl", "ttl")
+		touch(t, w.file("renewed"))
+		return w.start().awaitUnderLease("followed")
+	})
+	pid := number(t, w.await("leader"))
+
+	_ = w.cmd.Process.Signal(unix.SIGSTOP)
+	eventually(t, "the command has exited", func() bool { return !isRunning(pid) })
+	_ = w.cmd.Process.Signal(unix.SIGCONT)
+
+	w.wantLost("cannot renew the lease")
+}
+
 // guardian returns the PID of the process between the wrapper and the command.
 func (w *wrapped) guardian(leader int) int {
 	w.t.Helper()

@@ -70,6 +70,7 @@ func wrapMain(args []string) int {
 	grace := flags.Duration("grace", 100*time.Millisecond, "")
 	reserve := flags.Duration("reserve", 100*time.Millisecond, "")
 	renewed := flags.String("renewed", "", "")
+	newTTL := flags.String("new-ttl", "", "")
 	lost := flags.String("lost", "", "")
 	stopping := flags.String("stopping", "", "")
 	onLost := flags.String("on-lost", string(Kill), "")
@@ -77,7 +78,7 @@ func wrapMain(args []string) int {
 	stopWait := flags.Duration("stop-wait", 0, "")
 	reportStop := flags.Bool("report-stop", false, "")
 	_ = flags.Parse(args)
-	lease := &fileLease{ttl: *ttl, renewed: *renewed, stopping: *stopping, gone: make(chan struct{})}
+	lease := &fileLease{ttl: *ttl, renewed: *renewed, newTTL: *newTTL, stopping: *stopping, gone: make(chan struct{})}
 	lease.until = now().add(*ttl)
 	if *lost != "" {
 		go func() {
@@ -147,12 +148,21 @@ func logSignals(file string) int {
 type fileLease struct {
 	ttl      time.Duration
 	renewed  string
+	newTTL   string // once this file has a duration, that is the TTL
 	stopping string // once it is lost, the lease is stopping for as long as this file exists
 	until    instant
 	gone     chan struct{}
 }
 
 func (l *fileLease) Remaining() time.Duration {
+	if l.IsStopping() {
+		return 0 // as a client's lease does, a moment before the loss is relayed
+	}
+
+	text, _ := os.ReadFile(l.newTTL)
+	if ttl, err := time.ParseDuration(string(text)); err == nil && ttl != l.ttl {
+		l.ttl, l.until = ttl, now().add(ttl)
+	}
 	if _, err := os.Stat(l.renewed); err == nil && l.until < now().add(l.ttl-20*time.Millisecond) {
 		l.until = now().add(l.ttl)
 	}

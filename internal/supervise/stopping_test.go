@@ -19,6 +19,7 @@ func (w *wrapped) stopLease() {
 	w.t.Helper()
 	w.await("up")
 	touch(w.t, w.file("stopping"))
+	time.Sleep(50 * time.Millisecond) // lets the wrapper poll a lease that has no time left
 	touch(w.t, w.file("lost"))
 }
 
