@@ -29,9 +29,10 @@ const (
 // The last error is that of the latest failure, and stays until this replica next ends an attempt or
 // a term without one. The final call has [JobStopped], and the rejection if that has ended the job.
 //
-// The calls are made in order, never overlap, and may use the client. The job waits for each, so f
-// should return quickly. What f has stored can be out of date at any moment: protect the leader's work
-// with its context and its fencing token, and not with [JobLeading].
+// The calls are made in order, never overlap, and may use the client, except for [Client.Close], which
+// can wait for them. The job waits for each, so f should return quickly. What f has stored can be out of
+// date at any moment: protect the leader's work with its context and its fencing token, and not with
+// [JobLeading].
 func OnState(f func(state JobState, lastErr error)) WaitOption {
 	return claimOption(func(o *commonOptions) { o.onState = f })
 }
