@@ -146,6 +146,17 @@ describe("lead", () => {
 		assert.deepEqual([job.state, job.lastError], ["standby", failure]);
 	});
 
+	it("is failing while its campaigns are rejected, until it is queued again", async () => {
+		const job = await newStandby();
+		network = () => Promise.resolve(replyOf(problem(403, "forbidden")));
+		await advance(120_000);
+		assert.deepEqual([job.state, job.lastError?.name], ["failing", "RefusedError"]);
+
+		network = perfect(server);
+		await advance(10_000);
+		assert.equal(job.state, "standby");
+	});
+
 	it("logs a loss that only the resignation reveals", async () => {
 		const job = await world.run(newClient().lead("db", obey));
 		await advance(1);
