@@ -34,7 +34,8 @@ final class ElectionLoop implements Job.Loop {
 	}
 
 	private void recordQueued() {
-		job.status.recordTakeover();
+		// Behind its own lease, the job cannot tell yet whether another replica will lead.
+		if (term == null || !term.isExpiring()) job.status.recordTakeover();
 		context.jobs().outage.end();
 		job.reportRecovery();
 	}

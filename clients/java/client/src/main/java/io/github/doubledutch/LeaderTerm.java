@@ -24,6 +24,7 @@ final class LeaderTerm {
 	private final CountDownLatch stop = new CountDownLatch(1);
 	private volatile boolean isToldToStop;
 	private volatile boolean isWorking;
+	private volatile boolean isLeftToExpire;
 	private final AtomicBoolean isWarningScheduled = new AtomicBoolean();
 	private volatile Runnable cancelWarning;
 
@@ -70,6 +71,7 @@ final class LeaderTerm {
 			if (failure != null) log(error);
 		} finally {
 			job.status.endWork(failure);
+			isLeftToExpire = !mayResign;
 
 			// Either gives the stop signal first, for whatever the work has left running.
 			if (mayResign) resign();
@@ -127,6 +129,11 @@ final class LeaderTerm {
 
 	private static Stream<Throwable> causesOf(Throwable error) {
 		return Stream.iterate(error, Objects::nonNull, Throwable::getCause).limit(MAX_CAUSES);
+	}
+
+	/** Returns whether the term's lease was left to expire, and has not done so yet. */
+	boolean isExpiring() {
+		return isLeftToExpire && lease.remainingOnServer() > 0;
 	}
 
 	/** Releases the lease even if it is lost, which completes a force-release. A loss is logged once. */

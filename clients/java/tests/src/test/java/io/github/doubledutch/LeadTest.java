@@ -11,6 +11,8 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.github.doubledutch.transport.Reply;
 import io.github.doubledutch.transport.Request;
+import java.io.IOException;
+import java.io.InterruptedIOException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -323,6 +325,28 @@ class LeadTest {
 			assertEquals(1, log.containing("can run job").size());
 			assertEquals(network.requests.get(1).body().get("key"), network.requests.getLast().body().get("key"));
 		}
+	}
+
+	@ParameterizedTest
+	@CsvSource({"true, FAILING", "false, STANDBY"})
+	void failedLeaderDoesNotTakeItsOwnLeaseForAnotherLeaders(boolean leavesLeaseToExpire, Job.State want) throws Exception {
+		onCampaign = (_, request) -> {
+			if (!leading.isDone()) return FakeNetwork.success(request);
+			if (!request.body().containsKey("wait")) return FakeNetwork.problem(409, "held", 0);
+
+			clock.sleep(1);
+			return FakeNetwork.json(202, 0, Map.of("waiting", true, "key", request.body().get("key")));
+		};
+		Job job = dd.lead("e", "", (lease, _) -> {
+			leading.complete(lease);
+			throw leavesLeaseToExpire ? new InterruptedIOException("timeout") : new IOException("no disk");
+		});
+
+		clock.advance(8, 1); // it is queued, and the lease's TTL is 10 s
+		assertEquals(want, job.state());
+
+		clock.advance(4, 1);
+		assertEquals(Job.State.STANDBY, job.state());
 	}
 
 	/** The timer, which would report the loss, runs in real time. */
