@@ -32,6 +32,11 @@ var deliberateBreaks = []deliberateBreak{
 		pattern: `\b(lockAsync|tryLockAsync)\(`,
 		step:    "Java applications that call `lockAsync` or `tryLockAsync`",
 	},
+	{
+		test:    "TestPreviousManualRunsOnTheCurrentBuild/Java",
+		pattern: `examplesPrintTheirDocumentedOutput\(\)\[2\]$`,
+		step:    "Java applications that call `lockAsync` or `tryLockAsync`",
+	},
 }
 
 func TestEachBreakHasAnUpgradeStep(t *testing.T) {
