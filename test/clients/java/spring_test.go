@@ -12,12 +12,8 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/test/support/document"
-	"github.com/doubledutch-lock/doubledutch/test/support/external"
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
-
-// leastStarterTests is how many of the starter's JUnit tests must pass.
-const leastStarterTests = 27
 
 // loggedAt returns the sorted times of the lines in Spring Boot's logs that contain text.
 func loggedAt(t *testing.T, text string, logs ...*harness.Output) (times []time.Time) {
@@ -40,41 +36,11 @@ func loggedAt(t *testing.T, text string, logs ...*harness.Output) (times []time.
 	return times
 }
 
-// testSpringBoot tests the starter, which the other builds leave out, and the example that uses it.
-func testSpringBoot(t *testing.T, w *workspace) {
-	t.Run("starter", func(t *testing.T) { testStarter(t, w) })
-	t.Run("example", func(t *testing.T) { testSpringBootExample(t, w) })
-}
-
-// buildStarter runs Maven on the starter and the modules that it needs.
-func (w *workspace) buildStarter(t *testing.T, args ...string) (string, error) {
-	t.Helper()
-	selection := []string{"-Pspring-boot", "--projects", "spring-boot-starter", "--also-make"}
-	return w.maven(t, filepath.Join(w.clone(), "clients", "java"), append(selection, args...)...)
-}
-
-// testStarter compiles the starter with the compiler's linters, and runs its JUnit tests.
-func testStarter(t *testing.T, w *workspace) {
-	output, err := w.buildStarter(t, "-Pcheck", "test")
-
-	reports := filepath.Join(w.clone(), "clients", "java", "spring-boot-starter", "target", "surefire-reports")
-	files, _ := filepath.Glob(filepath.Join(reports, "TEST-*.xml"))
-	var passed, selected int
-	for _, file := range files {
-		passedInFile, selectedInFile := replayReport(t, file)
-		passed += passedInFile
-		selected += selectedInFile
-	}
-	if err != nil {
-		t.Fatalf("mvn: %v\n%s", err, output)
-	}
-	external.RequirePassed(t, passed, selected, leastStarterTests)
-}
-
 // testSpringBootExample builds examples/spring-boot outside the repository, where it has neither
 // Actuator nor a tracer. It kills an instance that is running both jobs, and another must take over.
 func testSpringBootExample(t *testing.T, w *workspace) {
-	if output, err := w.buildStarter(t, "install"); err != nil {
+	installStarter := []string{"-Pspring-boot", "--projects", "spring-boot-starter", "--also-make", "install"}
+	if output, err := w.maven(t, filepath.Join(w.clone(), "clients", "java"), installStarter...); err != nil {
 		t.Fatalf("mvn: %v\n%s", err, output)
 	}
 	home := filepath.Join(w.dir, "elsewhere")

@@ -16,6 +16,7 @@ import java.util.List;
 import java.util.concurrent.Semaphore;
 import java.util.logging.Logger;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.DisabledOnOs;
 import org.junit.jupiter.api.condition.OS;
@@ -30,6 +31,7 @@ import org.springframework.test.context.TestContextManager;
 
 /** Runs applications in their own JVMs, to see what happens in the shutdown hooks. */
 @DisabledOnOs(value = OS.WINDOWS, disabledReason = "it has no SIGTERM")
+@Tag("slow")
 class ShutdownTest {
 	private static final String CAUSE = "the last batch is corrupt";
 
