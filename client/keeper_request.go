@@ -27,8 +27,8 @@ const (
 	// await a very slow server, so beside an older one that stays open for longer, a request ends
 	// after maxOpenTimeouts try timeouts.
 	maxOpenTimeouts = 5
-	// Beyond maxOpenRequests, a request ends when it is overdue. An outage would otherwise use up
-	// the application's file descriptors.
+	// Beside maxOpenRequests of earlier steps, a request ends when it is overdue. An outage would
+	// otherwise use up the application's file descriptors.
 	maxOpenRequests = 32
 
 	// firstRetryWait is the wait after a failed request. It doubles with each failure in a row.
@@ -46,6 +46,8 @@ type renewRequest struct {
 	overdueAt instant // the end of its shortest patience
 	failures  int     // the keeper's, when it was sent
 
+	// progress is shared with its leases, and is guarded by the keeper's mutex.
+	progress *progress
 	// followsSilence means that an earlier request is overdue, and none has succeeded since.
 	followsSilence bool
 	// isJudged means that the keeper has decided whether to leave its node. It is guarded by the
@@ -89,8 +91,9 @@ func renewBody(due []*schedule) (body []byte, count int) {
 func (k *keeper) newRequestLocked(schedules []*schedule, body []byte, now instant) *renewRequest {
 	tryTimeout := k.client.config.tryTimeout
 	shortestPatience := tryTimeout
+	roundProgress := new(progress)
 	for _, s := range schedules {
-		s.noteSent(now, tryTimeout)
+		s.noteSent(now, tryTimeout, roundProgress)
 		shortestPatience = min(shortestPatience, s.patience)
 	}
 
@@ -98,7 +101,7 @@ func (k *keeper) newRequestLocked(schedules []*schedule, body []byte, now instan
 	if k.isLong(openFor) && k.hasOlderLongRequestLocked(now) {
 		openFor = maxOpenTimeouts * tryTimeout
 	}
-	if len(k.open) >= maxOpenRequests {
+	if k.countOlderRequestsLocked(now) >= maxOpenRequests {
 		openFor = shortestPatience
 	}
 
@@ -109,12 +112,23 @@ func (k *keeper) newRequestLocked(schedules []*schedule, body []byte, now instan
 		openFor:        openFor,
 		overdueAt:      now.add(shortestPatience),
 		failures:       k.failures,
+		progress:       roundProgress,
 		followsSilence: k.nodes.metSilence,
 	}
 	req.ctx, req.end = context.WithCancelCause(k.client.closing)
 	req.attempt.mayBeSent.Store(!k.client.hasOwnTransport) // as in call.launch
 	k.open[req] = struct{}{}
 	return req
+}
+
+// countOlderRequestsLocked returns how many requests of earlier steps are still open.
+func (k *keeper) countOlderRequestsLocked(now instant) (count int) {
+	for req := range k.open {
+		if req.attempt.sent < now {
+			count++
+		}
+	}
+	return count
 }
 
 // isLong reports whether a request would stay open for more than maxOpenTimeouts try timeouts.
@@ -197,8 +211,10 @@ func (k *keeper) applyResults(req *renewRequest, results []json.RawMessage) {
 	wasInTime := !req.isJudged
 	delete(k.open, req)
 	k.failures = 0
+	req.progress.at = 0 // it must not delay the next renewal
 	if len(renewed) > 0 {
 		k.nodes.noteRenewal(req.attempt, now)
+		k.noteProgressLocked(req.attempt.sent, now)
 	}
 	k.retrySoonLocked(req, rejected, now, math.MaxInt64)
 	k.mu.Unlock()
@@ -207,6 +223,15 @@ func (k *keeper) applyResults(req *renewRequest, results []json.RawMessage) {
 		k.client.balancer.noteResponse(req.attempt.to)
 	}
 	k.client.checkSessions(renewed)
+}
+
+// noteProgressLocked restarts the wait of the leases in the open requests that were sent at sent.
+func (k *keeper) noteProgressLocked(sent, now instant) {
+	for req := range k.open {
+		if req.attempt.sent == sent {
+			req.progress.at = now
+		}
+	}
 }
 
 // fail handles a request without results. That says nothing about any lease, whatever the error's

@@ -11,7 +11,7 @@ import (
 //
 //   - Its pause is a third of its TTL from when its last successful request was sent.
 //   - Its wait is its patience from when its last request was sent. A failure of that request
-//     replaces the wait with a shorter one.
+//     replaces the wait with a shorter one. The [progress] of its round restarts the wait.
 //
 // It is due when both are over. But from a request until the next success, only the wait counts,
 // because the lease may have been sent before the end of its pause.
@@ -29,7 +29,14 @@ type schedule struct {
 
 	waitsSince instant
 	wait       time.Duration
+
+	progress      *progress // of its last request; nil until it is first sent
+	latestRestart instant   // of its wait; it leaves the next request at least one try timeout
 }
+
+// progress is when a request that was sent together with an open one last renewed something. The node
+// is then working through that round, and sending the open request's leases again would only slow it.
+type progress struct{ at instant }
 
 const (
 	// maxFirstRenewalDelay is the latest time for a lease's first renewal, which shows the server
@@ -55,8 +62,12 @@ func (s *schedule) after(share, jitter float64) instant {
 	renewedAt, confirmed := s.renewal.lastRenewal()
 	ttl := s.renewal.currentTTL()
 
+	waitsSince := s.waitsSince
+	if s.progress != nil {
+		waitsSince = max(waitsSince, min(s.progress.at, s.latestRestart))
+	}
 	wait := min(s.wait, ttl/4) // the TTL may have been shortened since the request
-	waitEnds := s.waitsSince.add(scale(wait, share))
+	waitEnds := waitsSince.add(scale(wait, share))
 	if wasSent := s.patience > 0; wasSent && renewedAt == s.renewedBefore {
 		return waitEnds
 	}
@@ -71,12 +82,14 @@ func (s *schedule) after(share, jitter float64) instant {
 func scale(d time.Duration, factor float64) time.Duration { return time.Duration(float64(d) * factor) }
 
 // noteSent makes the lease due again after its patience, unless a response renews it.
-func (s *schedule) noteSent(now instant, tryTimeout time.Duration) {
+func (s *schedule) noteSent(now instant, tryTimeout time.Duration, p *progress) {
 	s.sentAt = now
 	s.renewedBefore, _ = s.renewal.lastRenewal()
 	s.patience = min(max(s.timeLeft/4, s.renewal.currentTTL()/20), tryTimeout)
 	s.waitsSince = now
 	s.wait = s.patience
+	s.progress = p
+	s.latestRestart = now.add(max(s.timeLeft-tryTimeout, tryTimeout) - tryTimeout) // a product could overflow
 }
 
 // retrySoon makes the lease due after the given wait, or after half its patience if that is less.

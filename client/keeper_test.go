@@ -422,6 +422,68 @@ func TestOutageOpensOnlySoManyRequests(t *testing.T) {
 	})
 }
 
+// Each round has five requests. Those beyond the list of responses get none.
+func TestProgressOfARoundRestartsThePatience(t *testing.T) {
+	for name, test := range map[string]struct {
+		ttl       time.Duration
+		responses []float64 // in seconds after the round was sent, as are from and to
+		from, to  float64   // when the leases of its last request are sent again
+	}{
+		"a slow node":           {30 * time.Second, []float64{2, 4, 6, 8, 8.5}, 9, 10},
+		"a dead connection":     {30 * time.Second, []float64{1, 1, 2, 2}, 5, 5},
+		"a node that freezes":   {30 * time.Second, []float64{2}, 5, 5},
+		"a deadline that nears": {12 * time.Second, []float64{1, 2.8}, 3.2, 3.9},
+		"a short lease":         {6 * time.Second, []float64{0.5}, 0.8, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, b *fixture) {
+				b.mayExpire = true
+				c := b.client()
+				c.keeper.jitter = 1
+				for i := range 320 {
+					b.lock(c, fmt.Sprintf("%0400d", i), TTL(test.ttl))
+				}
+				sent := b.recordRenewals(func(req sentRenewals) fault {
+					if req.number >= len(test.responses) {
+						return fault{blackHole: true}
+					}
+					return fault{responseLatency: scale(time.Second, test.responses[req.number])}
+				})
+
+				time.Sleep(test.ttl * 3 / 4)
+
+				last, later := sent()[4], sent()[5:]
+				again := slices.IndexFunc(later, func(req sentRenewals) bool { return slices.Contains(req.locks, last.locks[0]) })
+				if again < 0 {
+					t.Fatal("the leases were not sent again")
+				}
+				if got := (later[again].at - last.at).Seconds(); got < test.from || got > test.to {
+					t.Errorf("the leases were sent again after %v s, want %v to %v s", got, test.from, test.to)
+				}
+			})
+		})
+	}
+}
+
+func TestOnlyEarlierRoundsCountTowardsTheLimitOfOpenRequests(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		c := b.client()
+		for i := range 80 * (maxOpenRequests + 1) {
+			b.lock(c, fmt.Sprintf("%0400d", i), TTL(time.Minute))
+		}
+		sent := b.recordRenewals(always(fault{blackHole: true}))
+
+		time.Sleep(17 * time.Second) // the third round has been sent
+
+		all := sent()
+		for _, req := range all {
+			if isSecondRound := req.at == all[0].at+DefaultTryTimeout; isDone(req.ctx) != isSecondRound {
+				t.Errorf("request %d, sent at %v: ended is %v, want %v", req.number, req.at, !isSecondRound, isSecondRound)
+			}
+		}
+	})
+}
+
 // blockedHandler blocks in every log call until unblock is closed.
 type blockedHandler struct {
 	slog.Handler

@@ -202,13 +202,34 @@ class ScheduleTest(KeeperCase):
         must_end = self.sent[0][1].request.must_end
         self.assertTrue(must_end and must_end(), "the swallowed request is still open")
 
-    def test_requests_beyond_32_end_when_they_are_overdue(self) -> None:
+    def test_progress_of_a_round_restarts_the_patience(self) -> None:
+        """Each round has five requests. The last two numbers bound when the leases of the fifth are sent again."""
+        for case, ttl, responses, earliest, latest in (
+            ("a slow node", 30, [2, 4, 6, 8, 8.5], 9, 10),
+            ("a dead connection", 30, [1, 1, 2, 2], 5, 5),
+            ("a node that freezes", 30, [2], 5, 5),
+            ("a deadline that nears", 12, [1, 2.8], 3.2, 3.9),
+            ("a short lease", 6, [0.5], 0.8, 1),
+        ):
+            with self.subTest(case):
+                self.setUp()
+                self.without_jitter()
+                self.script(*responses)
+                for number in range(320):
+                    self.hold(f"{number:0400}", ttl)
+                self.world.run(ttl * 3 / 4)
+
+                sent_at, last = self.sent[4]
+                again = next(time for time, effect in self.sent[5:] if names_in(last)[0] in names_in(effect))
+                self.assertTrue(earliest <= again - sent_at <= latest, again - sent_at)
+
+    def test_requests_beside_32_of_earlier_rounds_end_when_they_are_overdue(self) -> None:
         self.script()
         for number in range(3000):
             self.hold(f"{number}{'x' * 400}")
-        self.world.run(10)
-        self.assertGreater(len(self.sent), 32)
-        self.assertEqual(sum(effect.overtime > 0 for _, effect in self.sent), 32)
+        self.world.run(14)
+        self.assertGreater(len(self.sent), 2 * 32)
+        self.assertEqual({(time > 10, effect.overtime > 0) for time, effect in self.sent}, {(False, True), (True, False)})
 
     def test_discarded_lease_is_in_no_later_request_and_an_idle_keeper_has_no_timer(self) -> None:
         self.script()

@@ -179,15 +179,40 @@ describe("when leases are sent", () => {
 		assert.deepEqual(sent.map(({ names, abortedAt }) => [names, abortedAt]), [[["released", "other"], 14_000], [["other"], 14_000]]);
 	});
 
-	it("beyond 32 open requests, only for their patience", async () => {
+	// Each round has five requests. The last two numbers bound when the leases of the fifth are sent again.
+	for (const [what, ttl, responses, earliest, latest] of [
+		["a slow node", 30, [2_000, 4_000, 6_000, 8_000, 8_500], 9_000, 10_000],
+		["a dead connection", 30, [1_000, 1_000, 2_000, 2_000], 5_000, 5_000],
+		["a node that freezes", 30, [2_000], 5_000, 5_000],
+		["a deadline that nears", 12, [1_000, 2_800], 3_200, 3_900],
+		["a short lease", 6, [500], 800, 1_000],
+	] as const) {
+		it(`again a patience after their round's last progress, if they have the time: ${what}`, async () => {
+			respond = (request) => {
+				const delay = responses[sent.length - 1];
+				return delay === undefined ? undefined : renewAfter(delay)(request);
+			};
+			const dd = newClient();
+			await world.run(Promise.all(Array.from({ length: 320 }, (_, i) => dd.lock(`${i}`.padStart(400, "0"), { ttl: `${ttl}s` }))));
+
+			await until(ttl * 750);
+
+			const [last, ...later] = sent.slice(4);
+			const again = later.find(({ names }) => names.some((name) => name === last?.names[0]));
+			assert.ok(last && again);
+			assert.ok(again.at - last.at >= earliest && again.at - last.at <= latest, `after ${again.at - last.at} ms`);
+		});
+	}
+
+	it("beside 32 open requests of earlier rounds, only for their patience", async () => {
 		respond = silence;
 		const dd = newClient();
 		await world.run(Promise.all(Array.from({ length: 800 }, (_, i) => dd.lock(`${i}${"x".repeat(400)}`, { ttl: "1h" }))));
 
-		await until(20_000);
+		await until(23_000);
 
 		const firstEnded = sent.findIndex(({ abortedAt }) => abortedAt !== undefined);
-		assert.deepEqual([firstEnded, sent[firstEnded]?.at, sent[firstEnded]?.abortedAt], [32, 16_000, 19_000]);
+		assert.deepEqual([firstEnded, sent[firstEnded]?.at, sent[firstEnded]?.abortedAt], [36, 19_000, 22_000]);
 	});
 });
 

@@ -27,7 +27,7 @@ from ..values.safe_log import log
 from .nodes import NodeChoice
 from .renewal import Renewal
 from .request import RenewRequest, split
-from .schedule import JOIN_SHARE, Schedule, usual_pause
+from .schedule import JOIN_SHARE, Progress, Schedule, usual_pause
 from .sessions import start_reviews
 
 MAX_JITTER = 0.1
@@ -35,7 +35,9 @@ MAX_JITTER = 0.1
 OPEN_FOR_TIMEOUTS = 5
 """A request stays open for at most this many try timeouts, unless it is the oldest that would stay open for longer."""
 MAX_OPEN_REQUESTS = 32
-"""Further requests end when they are overdue. An outage would otherwise use up threads and file descriptors."""
+"""Beside this many of earlier steps, a request ends when it is overdue. An outage would otherwise use
+up threads and file descriptors.
+"""
 FIRST_RETRY_WAIT = 0.025
 """The wait after a failed request, in seconds. It doubles with each failure in a row."""
 MAX_DOUBLINGS = 32
@@ -145,12 +147,14 @@ class Keeper:
 
     def _start_request(self, schedules: list[Schedule], now: float) -> Flow[None]:
         try_timeout = self._settings.try_timeout
+        progress = Progress()
         for schedule in schedules:
-            schedule.note_sent(now, try_timeout)
+            schedule.note_sent(now, try_timeout, progress)
         patience = min(schedule.patience for schedule in schedules)
         open_for = self._open_for(max(schedule.time_left for schedule in schedules), now)
-        request = RenewRequest(schedules, self._nodes.choose(now), now, patience, open_for, self._failures)
-        overtime = open_for - patience if len(self._open) < MAX_OPEN_REQUESTS else 0.0
+        request = RenewRequest(schedules, self._nodes.choose(now), now, patience, open_for, self._failures, progress)
+        older_requests = sum(other.sent < now for other in self._open)
+        overtime = open_for - patience if older_requests < MAX_OPEN_REQUESTS else 0.0
 
         request.job = yield Spawn(self._run_request(request, overtime), is_detached=True)
         self._open.add(request)
@@ -198,9 +202,13 @@ class Keeper:
 
     def _read_outcome(self, request: RenewRequest) -> Flow[None]:
         self._open.discard(request)
+        request.progress.at = -math.inf  # it must not delay the next request
         if request.renewed:
             self._nodes.note_renewal(request.node, request.sent, request.ended_at)
             self.first_success = min(self.first_success, request.ended_at)
+            for other in self._open:
+                if other.sent == request.sent:
+                    other.progress.at = request.ended_at
 
         wait = math.inf
         if request.failure:

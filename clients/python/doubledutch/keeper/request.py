@@ -13,7 +13,7 @@ from ..call.flow import Flow, Job, Settings, describe_attempt, leave_unready_nod
 from ..call.outcomes import Outcome, classify
 from ..transport.wire import Endpoint, Response
 from ..values.safe_log import log
-from .schedule import Schedule
+from .schedule import Progress, Schedule
 
 MAX_BODY_SIZE = 32 << 10
 """Half of what a server accepts. That is also fewer than its 1,000 elements."""
@@ -49,6 +49,7 @@ class RenewRequest:
     patience: float  # the shortest among its leases; after that time, it is overdue
     open_for: float
     earlier_failures: int  # how often the keeper's requests had failed in a row
+    progress: Progress  # shared with its leases
     is_judged: bool = False  # the keeper has decided whether to leave its node
     job: Job | None = field(default=None, repr=False)  # which runs `send`
     is_abandoned: bool = False

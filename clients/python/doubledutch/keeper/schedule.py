@@ -4,7 +4,7 @@ A lease has two times:
 
 - Its pause is a third of its TTL, from when its last successful request was sent.
 - Its wait is its patience, from when its last request was sent. A failure of that request replaces
-  the wait with a shorter one.
+  the wait with a shorter one. The `Progress` of its round restarts the wait.
 
 From a request until the next success, only the wait counts, because the lease may have been sent
 before the end of its pause.
@@ -35,6 +35,16 @@ def usual_pause(renewal: Renewal) -> float:
 
 
 @dataclass(eq=False, slots=True)
+class Progress:
+    """When a request that was sent together with an open one last renewed something.
+
+    The node is then working through that round, and sending the open request's leases again would only slow it.
+    """
+
+    at: float = -math.inf
+
+
+@dataclass(eq=False, slots=True)
 class Schedule:
     """What one keeper knows about one lease."""
 
@@ -51,10 +61,13 @@ class Schedule:
     waits_since: float = -math.inf
     wait: float = 0.0
 
+    progress: Progress = field(default_factory=Progress)  # of its last request
+    latest_restart: float = -math.inf  # of its wait; it leaves the next request at least one try timeout
+
     def due_at(self, pause: float, share: float = 1.0) -> float:
         """Returns when this share of its pause and of its wait is over."""
         renewed_at = self.renewal.renewed_at
-        wait_ends = self.waits_since + self.wait * share
+        wait_ends = max(self.waits_since, min(self.progress.at, self.latest_restart)) + self.wait * share
         if renewed_at == self.renewed_before:
             return wait_ends
 
@@ -63,13 +76,15 @@ class Schedule:
             return pause_ends
         return max(pause_ends, wait_ends)  # an older request has succeeded, and the last one still may
 
-    def note_sent(self, now: float, try_timeout: float) -> None:
+    def note_sent(self, now: float, try_timeout: float, progress: Progress) -> None:
         """Makes the lease due again after its patience, unless a response renews it."""
         self.sent_at = now
         self.patience = min(max(self.time_left / 4, self.renewal.validity.ttl / 20), try_timeout)
         self.renewed_before = self.renewal.renewed_at
         self.waits_since = now
         self.wait = self.patience
+        self.progress = progress
+        self.latest_restart = now + self.time_left - 2 * try_timeout
 
     def retry_soon(self, sent: float, now: float, wait: float) -> None:
         """Makes the lease due after `wait`, or after half its patience if that is less.

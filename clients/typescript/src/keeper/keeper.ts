@@ -28,7 +28,7 @@ import {
 	type RequestFailure,
 	splitByBodySize,
 } from "./request.js";
-import { Schedule } from "./schedule.js";
+import { type Progress, Schedule } from "./schedule.js";
 
 /**
  * The longest time between two steps. Timers are paused during a system suspend, so only a look at
@@ -50,7 +50,10 @@ const BACKUP_DELAY = 1.5;
  */
 const MAX_OPEN_TIMEOUTS = 5;
 
-/** Further requests end when they are overdue. An outage would otherwise use up file descriptors. */
+/**
+ * Beside this many of earlier steps, a request ends when it is overdue. An outage would otherwise use
+ * up file descriptors.
+ */
 const MAX_OPEN_REQUESTS = 32;
 
 /** The wait after a failed request. It doubles with each failure in a row. */
@@ -82,6 +85,8 @@ interface OpenRequest {
 	readonly isLong: boolean;
 	/** How often requests had failed in a row when it was sent. */
 	readonly failures: number;
+	/** Shared with its leases. */
+	readonly progress: Progress;
 	/** The keeper has decided whether to leave its node. */
 	isJudged: boolean;
 }
@@ -223,14 +228,16 @@ export class Keeper {
 		const { tryTimeout } = this.#caller;
 		let shortestPatience = tryTimeout;
 		let longestTimeLeft = tryTimeout;
+		const progress = { at: -Infinity };
 		for (const schedule of schedules) {
-			schedule.recordSent(now, tryTimeout);
+			schedule.recordSent(now, tryTimeout, progress);
 			shortestPatience = Math.min(shortestPatience, schedule.patience);
 			longestTimeLeft = Math.max(longestTimeLeft, schedule.timeLeft);
 		}
 
+		const olderRequests = [...this.#open.keys()].filter(({ sent }) => sent < now);
 		const openFor =
-			this.#open.size < MAX_OPEN_REQUESTS
+			olderRequests.length < MAX_OPEN_REQUESTS
 				? Math.min(longestTimeLeft, this.#maxOpenTime(now))
 				: shortestPatience;
 		const request = new RenewRequest(this.#caller, schedules, this.#nodes.choose(now), now);
@@ -239,6 +246,7 @@ export class Keeper {
 			closesAt: now + openFor,
 			isLong: openFor > MAX_OPEN_TIMEOUTS * tryTimeout,
 			failures: this.#failures,
+			progress,
 			isJudged: false,
 		};
 
@@ -298,7 +306,13 @@ export class Keeper {
 
 		this.#failures = 0;
 		if (!state.isJudged) pool.ok(request.to);
-		if (renewed.length > 0) this.#nodes.recordRenewal(request.to, request.sent, now);
+		state.progress.at = -Infinity; // it must not delay the next renewal
+		if (renewed.length > 0) {
+			this.#nodes.recordRenewal(request.to, request.sent, now);
+			for (const [{ sent }, { progress }] of this.#open) {
+				if (sent === request.sent) progress.at = now;
+			}
+		}
 		this.#planNextStep(now);
 
 		if (renewed.length > 0) this.#host.onRenewal();

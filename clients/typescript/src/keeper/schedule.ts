@@ -10,12 +10,20 @@ const MAX_FIRST_PAUSE = 10_000;
 const JOIN_SHARE = 3 / 4;
 
 /**
+ * When a request that was sent together with an open one last renewed something. The node is then
+ * working through that round, and sending the open request's leases again would only slow it.
+ */
+export interface Progress {
+	at: number;
+}
+
+/**
  * Says when a keeper sends one lease. A lease has two times:
  *
  * - Its *pause* is a third of its TTL from when its last successful request was sent. The keeper
  *   scales it, for jitter and if it is only the backup.
  * - Its *wait* is its patience from when its last request was sent. A failure of that request
- *   replaces the wait with a shorter one.
+ *   replaces the wait with a shorter one. The {@link Progress} of its round restarts the wait.
  *
  * It is due when both are over. But from a request until the next success, only the wait counts,
  * because the lease may have been sent before the end of its pause.
@@ -35,6 +43,9 @@ export class Schedule {
 	#renewedBefore: number | undefined;
 	#waitsSince = -Infinity;
 	#wait = 0;
+	#progress: Progress = { at: -Infinity };
+	/** The latest restart of its wait, which leaves the next request at least one try timeout. */
+	#latestRestart = -Infinity;
 
 	constructor(lease: Renewable) {
 		this.lease = lease;
@@ -64,8 +75,9 @@ export class Schedule {
 	/** Returns when this share of the pause and of the wait is over. */
 	#after(share: number, pauseScale: number): number {
 		const { ttl, renewedAt, isConfirmed } = this.lease.timing;
+		const waitsSince = Math.max(this.#waitsSince, Math.min(this.#progress.at, this.#latestRestart));
 		// The TTL may have been shortened since the request.
-		const waitEnds = this.#waitsSince + Math.min(this.#wait, ttl / 4) * share;
+		const waitEnds = waitsSince + Math.min(this.#wait, ttl / 4) * share;
 		if (renewedAt === this.#renewedBefore) return waitEnds;
 
 		const pause = isConfirmed ? ttl / 3 : Math.min(ttl / 3, MAX_FIRST_PAUSE);
@@ -73,13 +85,15 @@ export class Schedule {
 	}
 
 	/** Makes the lease due again after its patience, unless a response renews it. */
-	recordSent(now: number, tryTimeout: number): void {
+	recordSent(now: number, tryTimeout: number, progress: Progress): void {
 		const { ttl, renewedAt } = this.lease.timing;
 		this.#sentAt = now;
 		this.#renewedBefore = renewedAt;
 		this.#patience = Math.min(Math.max(this.timeLeft / 4, ttl / 20), tryTimeout);
 		this.#waitsSince = now;
 		this.#wait = this.#patience;
+		this.#progress = progress;
+		this.#latestRestart = now + this.timeLeft - 2 * tryTimeout;
 	}
 
 	/**

@@ -43,8 +43,8 @@ final class Keeper {
 	/** The shortest delay of a timer, which rounding could otherwise make fire in a loop. */
 	static final double MIN_DELAY = 0.001;
 	/**
-	 * Beyond this many open requests, a new one ends when it is overdue. An outage would otherwise use
-	 * up the application's threads and file descriptors.
+	 * Beside this many open requests of earlier steps, a new one ends when it is overdue. An outage would
+	 * otherwise use up the application's threads and file descriptors.
 	 */
 	static final int MAX_OPEN_REQUESTS = 32;
 	/** The wait after a failed request. It doubles with each failure in a row. */
@@ -153,7 +153,8 @@ final class Keeper {
 
 	/** Returns the limit for a new request. One long request is enough to await a very slow server. */
 	private KeeperRequest.Limit limit(double now) {
-		if (open.size() >= MAX_OPEN_REQUESTS) return KeeperRequest.Limit.PATIENCE;
+		long olderRequests = open.stream().filter(request -> request.sent < now).count();
+		if (olderRequests >= MAX_OPEN_REQUESTS) return KeeperRequest.Limit.PATIENCE;
 
 		boolean hasOlderLongRequest = open.stream().anyMatch(request -> request.sent < now && request.isLong());
 		return hasOlderLongRequest ? KeeperRequest.Limit.TRY_TIMEOUTS : KeeperRequest.Limit.TIME_LEFT;
@@ -193,7 +194,14 @@ final class Keeper {
 	synchronized void finish(KeeperRequest request, List<KeeperSchedule> rejected) {
 		open.remove(request);
 		failures = 0;
-		if (rejected.size() < request.schedules.size()) node.recordRenewal(request, clock.now());
+		request.progress.at = Double.NEGATIVE_INFINITY; // it must not delay the next renewal
+		if (rejected.size() < request.schedules.size()) {
+			double now = clock.now();
+			node.recordRenewal(request, now);
+			for (KeeperRequest other : open) {
+				if (other.sent == request.sent) other.progress.at = now;
+			}
+		}
 		retrySoon(request, rejected, NEVER);
 	}
 

@@ -51,6 +51,8 @@ final class KeeperRequest {
 	final int earlierFailures;
 	/** Whether the keeper has decided whether to leave its node. The keeper's monitor guards it. */
 	boolean isJudged;
+	/** Shared with its leases. The keeper's monitor guards it. */
+	final KeeperSchedule.Progress progress = new KeeperSchedule.Progress();
 
 	private final Keeper keeper;
 	private final ApiClient api;
@@ -74,7 +76,7 @@ final class KeeperRequest {
 		double tryTimeout = api.settings.tryTimeout();
 		double shortestPatience = tryTimeout;
 		for (KeeperSchedule schedule : schedules) {
-			shortestPatience = Math.min(shortestPatience, schedule.recordSent(now, tryTimeout));
+			shortestPatience = Math.min(shortestPatience, schedule.recordSent(now, tryTimeout, progress));
 		}
 
 		double usefulFor = Math.max(schedules.getLast().timeLeft, tryTimeout);

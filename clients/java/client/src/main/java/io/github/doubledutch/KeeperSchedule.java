@@ -10,7 +10,7 @@ import java.util.concurrent.ThreadLocalRandom;
  * <ul>
  * <li>Its <i>pause</i> is a third of its TTL from when its last successful request was sent.
  * <li>Its <i>wait</i> is its patience from when its last request was sent. A failure of that request
- *     replaces the wait with a shorter one.
+ *     replaces the wait with a shorter one. The {@link Progress} of its round restarts the wait.
  * </ul>
  *
  * <p>It is due when both are over. But from a request until the next success, only the wait counts,
@@ -30,6 +30,14 @@ final class KeeperSchedule {
 	/** The share of its pause and its wait after which a lease joins another's request. */
 	private static final double JOIN_SHARE = 0.75;
 
+	/**
+	 * When a request that was sent together with an open one last renewed something. The node is then
+	 * working through that round, and sending the open request's leases again would only slow it.
+	 */
+	static final class Progress {
+		double at = Double.NEGATIVE_INFINITY;
+	}
+
 	final Renewer lease;
 	/** At the latest step. */
 	double timeLeft;
@@ -44,6 +52,9 @@ final class KeeperSchedule {
 
 	private double waitsSince = Double.NEGATIVE_INFINITY;
 	private double wait;
+	private Progress progress = new Progress();
+	/** The latest restart of its wait, which leaves the next request at least one try timeout. */
+	private double latestRestart;
 
 	KeeperSchedule(Renewer lease) {
 		this.lease = lease;
@@ -67,8 +78,9 @@ final class KeeperSchedule {
 	/** Returns when the given share of the pause and of the wait is over. */
 	private double after(double share, double jitter) {
 		TermTracker.Term term = lease.terms.current();
+		double waitStart = Math.max(waitsSince, Math.min(progress.at, latestRestart));
 		// The limit matters only if the application has shortened the TTL during the wait.
-		double waitEnd = waitsSince + share * Math.min(wait, term.ttl() / 4);
+		double waitEnd = waitStart + share * Math.min(wait, term.ttl() / 4);
 		return term == termWhenSent ? waitEnd : Math.max(pauseEnd(share * jitter), waitEnd);
 	}
 
@@ -80,12 +92,14 @@ final class KeeperSchedule {
 	}
 
 	/** Makes the lease due again after its patience, unless a response renews it. Returns the patience. */
-	double recordSent(double now, double tryTimeout) {
+	double recordSent(double now, double tryTimeout, Progress requestProgress) {
 		sent = now;
 		termWhenSent = lease.terms.current();
 		patience = Math.min(Math.max(timeLeft / 4, termWhenSent.ttl() / 20), tryTimeout);
 		waitsSince = now;
 		wait = patience;
+		progress = requestProgress;
+		latestRestart = now + timeLeft - 2 * tryTimeout;
 		return patience;
 	}
 

@@ -258,14 +258,41 @@ class KeeperTest {
 		assertEquals(List.of("a", "b", "b"), network.hosts());
 	}
 
+	/** Each round has five requests. The last two numbers bound when the leases of the fifth are sent again. */
+	@ParameterizedTest
+	@CsvSource({
+		"a slow node, 30, 2 4 6 8 8.5, 9, 10",
+		"a dead connection, 30, 1 1 2 2, 5, 5",
+		"a node that freezes, 30, 2, 5, 5",
+		"a deadline that nears, 12, 1 2.8, 3.2, 3.9",
+		"a short lease, 6, 0.5, 0.8, 1"})
+	void progressOfARoundRestartsThePatience(String what, double ttl, String responses, double earliest, double latest)
+			throws Exception {
+		for (int i = 0; i < 320; i++) lock("%0400d".formatted(i), ttl);
+		Sent last = network.runUntilRequest(5);
+
+		String[] delays = responses.split(" ");
+		for (int i = 0; i < delays.length; i++) {
+			network.runUntil(last.at() + Double.parseDouble(delays[i]));
+			network.respond(network.sent.get(i), network.sent.get(i).renewed(ttl));
+		}
+
+		int count = 6;
+		while (!network.runUntilRequest(count).names().contains(last.names().getFirst())) count++;
+		double delay = network.sent.get(count - 1).at() - last.at();
+		assertTrue(delay >= earliest && delay <= latest + TICK, what + ": sent again after " + delay + " s");
+	}
+
 	@Test
-	void surplusRequestsEndWithTheirPatience() throws Exception {
+	void requestsBesideTooManyOfEarlierRoundsEndWithTheirPatience() throws Exception {
 		for (int i = 0; i < 80 * (Keeper.MAX_OPEN_REQUESTS + 1); i++) lock(i + "x".repeat(400), 0.6);
 
-		network.runUntilRequest(1);
+		Sent first = network.runUntilRequest(1);
+		int roundSize = network.sent.size();
+		network.runUntilRequest(2 * roundSize);
 
-		assertEquals(Keeper.MAX_OPEN_REQUESTS, network.sent.stream().filter(sent -> sent.timeout() == 3).count());
-		assertTrue(network.sent.stream().anyMatch(sent -> sent.timeout() < 0.1));
+		assertTrue(roundSize > Keeper.MAX_OPEN_REQUESTS);
+		for (Sent sent : network.sent) assertEquals(sent.at() == first.at() ? 3 : 0.05, sent.timeout(), 0.05);
 	}
 
 	@Test
