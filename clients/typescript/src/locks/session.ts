@@ -65,7 +65,8 @@ export class Session extends Held {
 
 		const id = checkedKey(options.key) ?? makeKey(core.platform);
 		const maxHold = maxHoldOf(options);
-		const session = new Session(core, id, options.key !== undefined);
+		// esbuild renames a class that refers to itself, and logs would show that name.
+		const session = new this(core, id, options.key !== undefined);
 
 		const body = {
 			id,
