@@ -139,6 +139,7 @@ export interface WireOptions {
 
 export interface WireRequest extends WireOptions {
 	readonly method: string;
+	/** Normalized and percent-encoded, because a transport may send its path as it is. */
 	readonly url: string;
 	readonly headers: Readonly<Record<string, string>>;
 	readonly body: string | undefined;

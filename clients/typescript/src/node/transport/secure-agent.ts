@@ -9,7 +9,7 @@ import type { Secure } from "./tls.js";
 /** A request option that Node passes on to the agent. */
 export interface HandshakeOptions {
 	/** Tracks the connection, if the agent opens one for the request. */
-	readonly connectionQueue?: ConnectionQueue;
+	readonly connectionQueue?: ConnectionQueue | undefined;
 }
 
 /**
