@@ -8,7 +8,7 @@ import (
 )
 
 // This file decides which failed attempts are retried, and for how long. Renewals, waits, watches,
-// releases and task reports all use it. docs/clients/writing-a-client.md specifies the rules.
+// releases and task reports all use it. docs/contribute/client-rules.md specifies the rules.
 
 // failureClass says how a failed attempt affects its operation.
 type failureClass int

@@ -1,4 +1,4 @@
-// Tests the keeper's rules in docs/clients/writing-a-client.md, in virtual time.
+// Tests the keeper's rules in docs/contribute/client-rules.md, in virtual time.
 import assert from "node:assert/strict";
 import { beforeEach, describe, it } from "node:test";
 

@@ -1,4 +1,4 @@
-"""Classifies the result of an attempt, as docs/clients/writing-a-client.md defines it."""
+"""Classifies the result of an attempt, as docs/contribute/client-rules.md defines it."""
 
 import enum
 

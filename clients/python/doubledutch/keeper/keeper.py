@@ -1,4 +1,4 @@
-"""The keeper, which renews all leases of one client by the rules in docs/clients/writing-a-client.md.
+"""The keeper, which renews all leases of one client by the rules in docs/contribute/client-rules.md.
 
 This package calls sessions and task claims leases too. One renewal takes this path:
 

@@ -1,5 +1,5 @@
 // Renews all leases, sessions and task claims of one client, by the rules in
-// docs/clients/writing-a-client.md. This file calls all three leases. One renewal takes this path:
+// docs/contribute/client-rules.md. This file calls all three leases. One renewal takes this path:
 //
 // 1. `#step` runs on the keeper's timer, and finds the leases that are due (schedule.ts).
 // 2. `#send` puts them into one request (request.ts), for the node that has renewed last

@@ -1,4 +1,4 @@
-// The loop of `lead`. docs/clients/writing-a-client.md has its rules.
+// The loop of `lead`. docs/contribute/client-rules.md has its rules.
 //
 // 1. Campaign, with a new lock key.
 // 2. Call the function, and keep renewing the lease until it has ended, even after a stop.

@@ -118,7 +118,7 @@ export function messageOf(problem: Problem): string {
 }
 
 /**
- * The class of an error response, as docs/clients/writing-a-client.md defines it. Here the
+ * The class of an error response, as docs/contribute/client-rules.md defines it. Here the
  * temporary ones are divided by whether the request may have taken effect.
  */
 export type Disposition =

@@ -1,4 +1,4 @@
-# The keeper's rules in docs/clients/writing-a-client.md. A lease that is valid after a fault of one TTL has
+# The keeper's rules in docs/contribute/client-rules.md. A lease that is valid after a fault of one TTL has
 # been renewed during it. With two servers, the second has no leader at first, so that the client starts on the first.
 
 # The claim is lost at once, but stays in the keeper, where its short patience must not cut off the other lease.

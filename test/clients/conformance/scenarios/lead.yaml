@@ -1,4 +1,4 @@
-# The rules of lead, from docs/clients/writing-a-client.md. A job pauses for up to five seconds after each term.
+# The rules of lead, from docs/contribute/client-rules.md. A job pauses for up to five seconds after each term.
 
 # A stall of ten seconds would have the stop logged as slow.
 - name: stop resigns when the function has ended

@@ -1,4 +1,4 @@
-# A force-released lease passes on as soon as its work has ended, and never before: see docs/clients/writing-a-client.md. Every
+# A force-released lease passes on as soon as its work has ended, and never before: see docs/contribute/client-rules.md. Every
 # lease lasts an hour, so only a release can free its lock. The first renewal, within 10 seconds, finds the loss.
 
 - name: lock passes on with its release

@@ -1,7 +1,7 @@
 package io.github.doubledutch;
 
 /**
- * The loop of a {@link Job} that leads, by the rules in docs/clients/writing-a-client.md. It campaigns,
+ * The loop of a {@link Job} that leads, by the rules in docs/contribute/client-rules.md. It campaigns,
  * serves a {@link LeaderTerm}, and pauses.
  *
  * <p>Each campaign begins with a try, which shows an outage or a rejection at once. If another client

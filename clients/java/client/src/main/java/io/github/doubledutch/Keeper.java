@@ -13,7 +13,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
  * Renews all leases, sessions and task claims of one client, by the rules in
- * docs/clients/writing-a-client.md. This class calls all three leases. Safe for concurrent use. Times
+ * docs/contribute/client-rules.md. This class calls all three leases. Safe for concurrent use. Times
  * are in seconds. One renewal takes this path:
  *
  * <ol>

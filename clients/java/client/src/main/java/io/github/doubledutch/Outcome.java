@@ -4,7 +4,7 @@ import io.github.doubledutch.transport.Reply;
 import io.github.doubledutch.transport.Request;
 import java.util.Set;
 
-/** The class of an attempt's result, as docs/clients/writing-a-client.md defines it. */
+/** The class of an attempt's result, as docs/contribute/client-rules.md defines it. */
 enum Outcome {
 	SUCCESS,
 	/** A retry may succeed. */

@@ -25,7 +25,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
-/** The keeper's rules in docs/clients/writing-a-client.md, in virtual time. The try timeout is 3 s. */
+/** The keeper's rules in docs/contribute/client-rules.md, in virtual time. The try timeout is 3 s. */
 class KeeperTest {
 	private static final Map<String, ?> GONE = Map.of("status", 404, "code", "not_held");
 
