@@ -123,8 +123,8 @@ class Acquisition:
             self.unconfirmed.add(self.key, protocol.release(self.key))
 
     def with_new_key(self) -> Acquisition:
-        """Returns an independent acquisition with the same options."""
-        return self if self.own_key else replace(self, key=protocol.new_key())
+        """Returns an independent acquisition with the same options. `replace` would take several times as long."""
+        return self if self.own_key else Acquisition(**{**vars(self), "key": protocol.new_key()})
 
 
 @dataclass
