@@ -436,7 +436,7 @@ class AsyncioTest(LeadCase):
             await until(lambda: self.server.received)
             starting.cancel()
             await until(lambda: self.releases() and not dd._runner._background)
-            self.assertEqual(dd._jobs.active(), [])
+            self.assertFalse(dd._jobs.has_active())
 
         self.run_with_client(main)
         function.assert_not_called()

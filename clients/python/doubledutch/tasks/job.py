@@ -171,7 +171,7 @@ def run_forever(jobs: JobSet[Job]) -> None:
 
     try:
         with signals.on_sigterm(lambda: lifecycle.mark_stopped(jobs.all())):
-            while jobs.active():
+            while jobs.has_active():
                 time.sleep(lifecycle.STOP_POLL_INTERVAL)
     finally:
         # The interpreter's exit would wait for the attempts too, but their thread pools fail by then.

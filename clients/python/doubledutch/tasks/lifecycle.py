@@ -53,19 +53,19 @@ class JobSet[JobT: BaseJob]:
     def __init__(self) -> None:
         self.outage = ProblemLog("jobs")
         self._jobs: dict[JobT, None] = {}  # an ordered set
+        self._prune_at = 0  # the size at which `add` next drops the ended jobs
 
     def add(self, job: JobT) -> None:
         """Raises ValueError if an active job has the same name."""
-        for other in self._jobs.copy():
-            if not other._is_active() and not other._has_attempt():
-                self._jobs.pop(other, None)
+        if len(self._jobs) >= self._prune_at:
+            self._prune()
 
-        if not self.active():  # no job would have noticed the end of an outage
+        if not self.has_active():  # no job would have noticed the end of an outage
             self.outage.forget()
 
         # Add before checking, so that exactly one of two concurrent callers succeeds.
         self._jobs[job] = None
-        first = next((other for other in self.active() if other.name == job.name), job)
+        first = next((other for other in self.all() if other.name == job.name and other._is_active()), job)
         if first is not job:
             raise ValueError(f"this client is already running the job {job.name!r}: stop that job first, or use another name")
 
@@ -73,8 +73,15 @@ class JobSet[JobT: BaseJob]:
         """Returns the jobs, including stopped ones whose last attempt may still be running."""
         return list(self._jobs.copy())
 
-    def active(self) -> list[JobT]:
-        return [job for job in self.all() if job._is_active()]
+    def has_active(self) -> bool:
+        return any(job._is_active() for job in self.all())
+
+    def _prune(self) -> None:
+        """Drops the ended jobs. That checks every job, so it is next due when the set has doubled."""
+        for job in self.all():
+            if not job._is_active() and not job._has_attempt():
+                self._jobs.pop(job, None)
+        self._prune_at = 2 * len(self._jobs)
 
 
 class BaseJob:
