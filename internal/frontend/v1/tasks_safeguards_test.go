@@ -124,7 +124,7 @@ func TestSecondPauseNeverShortensAPauseUnseen(t *testing.T) {
 	}
 }
 
-// The advice to resume the job would let it run, so only whoever asks for a shorter pause gets it.
+// The advice to resume the job would let it run, so only a request for a shorter pause gets it.
 func TestRejectedPauseThatShortensNothingAdvisesNoResume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newJob(t)
