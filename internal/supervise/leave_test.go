@@ -162,13 +162,14 @@ trap "kill $!; wait $!; exit 3" TERM`
 //	        └── "work"    the step
 func TestLeaveWaitsForAStepWhoseLeaderIsKilledButNotGone(t *testing.T) {
 	t.Parallel()
-	// Each shell starts its arguments in the background.
+	// Each shell starts its arguments in the background. The trap must not read a file; see idle.
 	const (
 		parent = `bash -c 'echo $$ >parent; "$@" & exec sleep 300 >/dev/null 2>&1' -`
 		leader = `bash -c 'echo $$ >leader; "$@" & wait' -`
 		setup  = `setsid ` + parent + ` setsid ` + leader + ` ` + work + ` work &
 disown
-trap 'kill -KILL $(<leader); exit 3' TERM`
+until [ -s leader ]; do sleep 0.01; done
+trap "kill -KILL $(<leader); exit 3" TERM`
 	)
 
 	w, step := leave(t, setup, 0)

@@ -123,6 +123,9 @@ func wrapMain(args []string) int {
 
 // idle ends a Bash script that waits for a signal. It starts no processes, because Bash can hang if
 // it is signalled during a fork.
+//
+// A trap that interrupts it must not read, for example with $(<file). If the timeout of the
+// interrupted read passes meanwhile, Bash 5.2 abandons the trap and goes on with the loop.
 const idle = `while :; do read -rt 0.02 -u $idle; done`
 
 // toIdle starts such a script. It must precede the traps, because a signal during a process
