@@ -56,7 +56,7 @@ func (c *cluster) ReadStale(f func(*locktable.Table, uint64, time.Duration)) {
 func TestStalledMemberIsAFinding(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv := servertest.Start(t)
-		srv.Backend.Backend = &cluster{Backend: srv.Backend.Backend}
+		srv.UseBackend(&cluster{Backend: srv.Backend})
 		if got := findingIDs(srv); !strings.Contains(got, "node_stalled:n1") {
 			t.Errorf("got %q", got)
 		}
@@ -66,7 +66,7 @@ func TestStalledMemberIsAFinding(t *testing.T) {
 func TestShowCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv := servertest.Start(t)
-		srv.Backend.Backend = &cluster{Backend: srv.Backend.Backend}
+		srv.UseBackend(&cluster{Backend: srv.Backend})
 		a := srv.Want(200, "*", "GET", "/v1/cluster", "")
 		for _, want := range []string{
 			`"name":"n1","leader":"n2","volatile":true,`,
@@ -148,8 +148,8 @@ func TestSingleServerIsAClusterOfOne(t *testing.T) {
 func TestChangeCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv := servertest.Start(t)
-		c := &cluster{Backend: srv.Backend.Backend}
-		srv.Backend.Backend = c
+		c := &cluster{Backend: srv.Backend}
+		srv.UseBackend(c)
 		srv.Want(200, `{"removed":true}`, "DELETE", "/v1/cluster/members/n3", "")
 		srv.Want(200, `{"promoted":true}`, "POST", "/v1/cluster/members", `{"promote":"n3"}`)
 		srv.Want(200, `{"added":true}`, "POST", "/v1/cluster/members", `{"add":"n4","address":"host4:7334"}`)
@@ -186,8 +186,8 @@ func TestChangeCluster(t *testing.T) {
 func TestClusterChangeErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv := servertest.Start(t)
-		c := &cluster{Backend: srv.Backend.Backend}
-		srv.Backend.Backend = c
+		c := &cluster{Backend: srv.Backend}
+		srv.UseBackend(c)
 		for _, tt := range []struct {
 			err    error
 			status int
@@ -229,7 +229,7 @@ func TestStaleReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv := servertest.Start(t)
 		srv.Acquire("a")
-		srv.Backend.Backend = &cluster{Backend: srv.Backend.Backend}
+		srv.UseBackend(&cluster{Backend: srv.Backend})
 		srv.Problem(503, apierr.CodeUnavailable, "GET", "/v1/locks/a", "")
 		srv.Problem(503, apierr.CodeUnavailable, "GET", "/v1/locks", "")
 		srv.Problem(503, apierr.CodeUnavailable, "GET", "/v1/locks/a?consistency=linearizable", "")
@@ -270,7 +270,7 @@ func (early) Read(context.Context, func(t *locktable.Table, now locktable.Time))
 func TestNodeThatHasNotJoined(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv := servertest.Start(t)
-		srv.Backend.Backend = early{srv.Backend.Backend}
+		srv.UseBackend(early{srv.Backend})
 		for _, path := range []string{"/v1/cluster", "/v1/locks?consistency=stale", "/v1/locks/a?consistency=stale", "/v1/locks/a"} {
 			srv.Problem(503, apierr.CodeUnavailable, "GET", path, "")
 		}
