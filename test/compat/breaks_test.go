@@ -21,23 +21,7 @@ type deliberateBreak struct {
 	step    string // the bold words with which the step starts in the changelog
 }
 
-var deliberateBreaks = []deliberateBreak{
-	{
-		test:    "TestCLIKeepsCommandsFlagsAndDefaults",
-		pattern: `^((task )?renew --ttl|limit set --per|token change --[a-z-]+) reads DOUBLEDUTCH_`,
-		step:    "Scripts that set a renewal's TTL, or another change, through a shared default",
-	},
-	{
-		test:    "TestJavaClientKeepsPublicTypesAndMembers",
-		pattern: `\b(lockAsync|tryLockAsync)\(`,
-		step:    "Java applications that call `lockAsync` or `tryLockAsync`",
-	},
-	{
-		test:    "TestPreviousManualRunsOnTheCurrentBuild/Java",
-		pattern: `examplesPrintTheirDocumentedOutput\(\)\[2\]$`,
-		step:    "Java applications that call `lockAsync` or `tryLockAsync`",
-	},
-}
+var deliberateBreaks = []deliberateBreak{}
 
 func TestEachBreakHasAnUpgradeStep(t *testing.T) {
 	changelog, err := os.ReadFile(filepath.Join(current.root, "CHANGELOG.md"))

@@ -18,7 +18,7 @@
 		<dependency>
 			<groupId>io.github.doubledutch-lock</groupId>
 			<artifactId>doubledutch-ddtest</artifactId>
-			<version>0.2.0</version>
+			<version>0.3.0</version>
 		</dependency>
 		<dependency>
 			<groupId>org.jetbrains.kotlin</groupId>
