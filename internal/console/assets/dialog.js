@@ -1,9 +1,13 @@
 // The dialog in which the user confirms an action, and its fields.
 import { ApiError } from "./api.js";
 import { enclosingList, focusByKey, h, replace, visibleProse } from "./dom.js";
+import { withLocalTimes } from "./format.js";
 
 /** How long a dialog waits for the response, in ms. The user cannot close it meanwhile. */
 const responseTimeout = 30000;
+
+/** An action has failed in a way that sending it again cannot change. */
+export class FinalError extends Error {}
 
 /**
  * @typedef {object} Action
@@ -63,13 +67,15 @@ export function confirmAction(action, done) {
     );
 
     isSending = button.disabled = close.disabled = true;
+    message.classList.remove("bad");
     message.textContent = "The request has been sent. Waiting for the outcome…";
     try {
       message.textContent = await action.send(values, AbortSignal.timeout(responseTimeout));
       removeForm();
     } catch (error) {
+      message.classList.add("bad");
       message.textContent = describeFailure(error);
-      if (isOutcomeUnknown(error)) removeForm();
+      if (isOutcomeUnknown(error) || error instanceof FinalError) removeForm();
     }
 
     isSending = button.disabled = close.disabled = false;
@@ -105,6 +111,7 @@ function describeFailure(error) {
   if (error instanceof ApiError && error.status === 401) {
     return "Nothing was changed, because your credential no longer works.";
   }
+  if (error instanceof ApiError) return withLocalTimes(error.message);
   return visibleProse(error instanceof Error ? error.message : String(error));
 }
 

@@ -2,6 +2,7 @@
 import { request, secondsSince } from "./api.js";
 import { h, lockLink, replace, taskLink, visible, visibleProse } from "./dom.js";
 import { count, duration, withLocalTimes } from "./format.js";
+import { isExpanded, toggleExpanded } from "./place.js";
 import { isSelected } from "./selection.js";
 
 /** @typedef {import("./types.js").Finding} Finding */
@@ -102,19 +103,14 @@ function nameLinks(row, shown) {
  * @param {HTMLElement} root
  */
 export function findingTable(root) {
-  /** @type {Set<string>} */
-  const expanded = new Set();
-  let showAll = false;
-
   /** @param {FindingRow} row @param {() => void} redraw */
   function tableRows(row, redraw) {
-    const isOpen = expanded.has(row.id);
+    const isOpen = isExpanded("finding " + row.id);
     const toggle = (/** @type {Event} */ event) => {
       if (event.target instanceof Element && event.target.closest("a")) return;
       if (isSelected(root)) return; // dragging across the row also ends in a click
 
-      if (expanded.has(row.id)) expanded.delete(row.id);
-      else expanded.add(row.id);
+      toggleExpanded("finding " + row.id);
       redraw();
     };
 
@@ -153,6 +149,7 @@ export function findingTable(root) {
     const headings = ["Level", "Problem", "Name", "Cause"].map((column) =>
       h("th", { scope: "col" }, column),
     );
+    const showAll = isExpanded("findings");
     const shown = showAll ? rows : rows.slice(0, shownRows);
     const body = shown.flatMap((row) => tableRows(row, redraw));
     const table = h(
@@ -166,7 +163,7 @@ export function findingTable(root) {
     );
 
     const toggleAll = () => {
-      showAll = !showAll;
+      toggleExpanded("findings");
       redraw();
     };
     replace(

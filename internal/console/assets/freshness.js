@@ -3,7 +3,7 @@
 // The page is live only after a refresh in which a quorum confirmed every read. Without a quorum, a
 // node still serves stale reads to some callers and nothing to others. The page then shows the
 // node's last state, or keeps what it had. Either way, it gets a banner and its clocks stop.
-import { ApiError, request, secondsSince } from "./api.js";
+import { ApiError, request } from "./api.js";
 import { h, replace, visibleProse } from "./dom.js";
 import { ticking } from "./format.js";
 import { retryIdentity } from "./identity.js";
@@ -105,18 +105,6 @@ export async function read(path, signal) {
   const response = await request(stalePath, { signal });
   markUnconfirmed(response.age);
   return response;
-}
-
-/**
- * Makes each holder's held_for agree with its since. The server measures it in cluster time, which
- * is paused during an outage.
- * @param {import("./types.js").Holder[]} holders
- * @param {number} [age] of the stale read that returned them, in seconds
- */
-export function includeOutages(holders, age = 0) {
-  for (const holder of holders) {
-    holder.held_for = Math.max(holder.held_for, secondsSince(holder.since) - age);
-  }
 }
 
 /**

@@ -1,6 +1,21 @@
-// Remembers where on a page the user has followed a link, for the Back button. The browser cannot
-// restore that place itself, because a view is empty until its data has arrived.
+// Remembers what the user has expanded on a page, and where they have followed a link, for the Back
+// button. The browser cannot restore that place itself, because a view is empty until its data has
+// arrived.
 import { focusByKey, keyOf } from "./dom.js";
+
+/**
+ * Reports whether the user has expanded a part of the page.
+ * @param {string} part
+ * @returns {boolean}
+ */
+export const isExpanded = (part) => history.state?.expanded?.has(part) ?? false;
+
+/** @param {string} part */
+export function toggleExpanded(part) {
+  const expanded = new Set(history.state?.expanded);
+  if (!expanded.delete(part)) expanded.add(part);
+  history.replaceState({ ...history.state, expanded }, "");
+}
 
 /**
  * Stores the place of a link in the current entry of the browser's history.

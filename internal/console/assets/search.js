@@ -2,7 +2,7 @@
 import { focusableList, h } from "./dom.js";
 import { currentRoute, saveSearch } from "./route.js";
 
-export const pageSize = 50;
+const pageSize = 50;
 
 /** @typedef {{name: string, label: string, options?: Record<string, string>}} Filter */
 
@@ -61,7 +61,7 @@ export function createSearch(filters, onChange) {
   function navigate(newCursors, changed) {
     cursors = newCursors;
     onChange(changed);
-    saveSearch(values(), { cursors });
+    saveSearch(values(), { ...history.state, cursors, place: undefined });
     if (changed === "page") {
       form.scrollIntoView({ block: "nearest" }); // the first row follows it
       results.focus({ preventScroll: true });
@@ -97,4 +97,21 @@ export function createSearch(filters, onChange) {
       ];
     },
   };
+}
+
+/**
+ * Loads a page of a list. The server gives every full page a cursor, even the last, so this looks
+ * at what follows.
+ * @template {{cursor?: string | undefined}} Page
+ * @param {(query: Record<string, string>) => Promise<Page>} load
+ * @param {Record<string, string>} query
+ * @param {(page: Page) => unknown[]} rowsOf
+ * @returns {Promise<Page>}
+ */
+export async function loadPage(load, query, rowsOf) {
+  const page = await load(query);
+  if (!page.cursor || rowsOf(page).length < pageSize) return page;
+
+  const next = await load({ ...query, cursor: page.cursor, limit: "1" });
+  return rowsOf(next).length > 0 || next.cursor ? page : { ...page, cursor: undefined };
 }

@@ -20,6 +20,17 @@ const colors = /** @type {Record<string, string>} */ ({
  */
 export const awaitsRetry = (run) => run.outcome === "open" && run.attempts > 0;
 
+/**
+ * Returns the number of a task's latest attempt, as its history counts it.
+ * @param {import("./types.js").Task} task
+ */
+export function attemptNumber(task) {
+  const current = task.runs?.find(
+    (run) => run.scheduled === task.slot?.start && run.revision === task.revision,
+  );
+  return Math.max(task.attempt, current?.attempts ?? 0);
+}
+
 /** @param {Run} run */
 function label(run) {
   return run.scheduled ? timeText(run.scheduled) : `Revision ${run.revision ?? ""}`;

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { closeBrowser, idle, nextRefresh, open, serve } from "./harness.js";
+import { runTask, waitForQueue } from "./incident.js";
 
 after(closeBrowser);
 
@@ -56,4 +57,24 @@ test("the timeline is not empty if the browser's clock is an hour slow", async (
 	const { page } = await openSharedLock(t, ["a", "b"], Date.now() - 3600_000);
 	const end = await page.locator(".timeline rect").first().evaluate(({ x, width }) => x.baseVal.value + width.baseVal.value);
 	assert.ok(end > 990 && end < 1010, `a current lease ends at ${end} of 1000`);
+});
+
+test("a waiter's long name fits the hand-over dialog", async (t) => {
+	const server = await serve(t);
+	await server.acquire("db", { ttl: 600 });
+	void server.acquire("db", { owner: "w".repeat(200), wait: 600 }).catch(() => {});
+	await waitForQueue(server, "db", 1);
+	const page = await open(t, server.url + "/#/lock/db");
+	await page.getByRole("button", { name: "Hand over…" }).click();
+	assert.equal(await page.getByRole("dialog").evaluate((dialog) => dialog.scrollWidth - dialog.clientWidth), 0);
+});
+
+test("a crowded task list does not break an owner's name", async (t) => {
+	const server = await serve(t);
+	const job = { cron: "30 2 1 1 *", zone: "America/Argentina/Buenos_Aires", start_within: 2 * 365 * 86400, max_attempts: 1 };
+	await runTask(server, "reconcile-the-invoices-of-all-tenants-".repeat(2), { ...job, owner: "cronhost" }, "complete");
+	await runTask(server, "report", { ...job, owner: "productioncronhost", overdue_after: 0.001 }, "fail");
+	const page = await open(t, server.url + "/#/tasks", { viewport: { width: 1024, height: 800 } });
+	await page.getByRole("link", { name: "report" }).waitFor();
+	assert.deepEqual(await page.locator(".owner").evaluateAll((links) => links.map((link) => link.getClientRects().length)), [1, 1]);
 });

@@ -166,3 +166,67 @@ test("a lookup of a future holder says that the time is in the future", async (t
 		assert.match(await page.locator("main [role=status]").innerText(), /\d\d:\d\d:\d\d is in the future\.$/);
 	}
 });
+
+test("an owner's search survives Back and a reload", async (t) => {
+	const server = await serve(t), owner = "deploy host 7";
+	for (const name of ["o1", "o2"]) await server.acquire(name, { owner, ttl: 600 });
+	const page = await open(t, server.url + "/#/owner/" + encodeURIComponent(owner), { clock: Date.now() });
+	await page.getByLabel("Name contains").fill("o1");
+	await page.getByRole("link", { name: "o1" }).click();
+	await page.getByRole("table", { name: "Holders" }).waitFor();
+
+	for (const leave of ["goBack", "reload"]) {
+		await page[leave]();
+		assert.equal(await page.getByLabel("Name contains").inputValue(), "o1", leave);
+		await idle(page);
+		assert.equal(await page.getByRole("heading").innerText(), "Locks of " + owner, leave);
+		assert.deepEqual(await listed(page), ["o1"], leave);
+	}
+});
+
+test("a full last page offers no next one", async (t) => {
+	const server = await serve(t);
+	const create = (kind, i) => server.request("POST", `/v1/${kind}/job-${i}`, { owner: "ada", ttl: 600 });
+	for (const [kind, view] of [["locks", ""], ["tasks", "tasks"]]) {
+		for (let i = 0; i < 50; i++) await create(kind, i);
+		const page = await open(t, `${server.url}/#/${view}`, { clock: Date.now() });
+		const next = page.getByRole("button", { name: "Next page" });
+		await page.getByRole("link", { name: "job-49" }).waitFor();
+		assert.equal(await next.count(), 0, kind);
+
+		await create(kind, 50);
+		await nextRefresh(page);
+		assert.equal(await next.count(), 1, kind);
+	}
+});
+
+test("going back restores what was expanded", async (t) => {
+	const server = await serve(t);
+	await server.acquire("db", { ttl: 600 });
+	for (let i = 0; i < 52; i++) void server.acquire("db", { owner: "waiter", wait: 600 }).catch(() => {});
+	await waitForQueue(server, "db", 52);
+	await runTask(server, "failed", { max_attempts: 1 }, "fail");
+	const report = await server.request("GET", "/v1/findings");
+	const failure = report.findings.find((row) => row.subject === "task");
+	const findings = Array.from({ length: 12 }, (_, i) => ({ ...failure, id: "row-" + i }));
+
+	const page = await open(t, server.url + "/#/lock/db", { clock: Date.now() });
+	await page.route("**/v1/findings", (route) => route.fulfill({ json: { ...report, findings } }));
+	await page.getByRole("button", { name: "Show all 52 waiters" }).click();
+	await page.locator(".timeline").click(); // changes the address
+	await page.getByRole("link", { name: "Locks", exact: true }).click();
+	await page.getByRole("button", { name: "Show 2 more findings" }).click();
+	await page.getByRole("button", { name: "Task failed" }).last().click();
+	await page.getByLabel("Name contains").fill("d"); // so does this
+	await page.getByRole("link", { name: "failed" }).last().click();
+	await page.locator(".facts").waitFor();
+
+	await page.goBack();
+	await page.locator(".findings").waitFor();
+	assert.deepEqual([await page.locator(".finding").count(), await page.locator(".details").count()], [12, 1]);
+
+	await page.goBack();
+	const queue = page.getByRole("table", { name: "Queue" });
+	await queue.waitFor();
+	assert.equal(await queue.locator("tbody tr").count(), 52);
+});

@@ -116,3 +116,12 @@ test("a page is emptied while the user lacks the permission to read it", async (
 		assert.match(await page.locator("main").innerText(), /writer/, view);
 	}
 });
+
+test("signing out removes the lock's name from the address", async (t) => {
+	const server = await serve(t, "--api-key", apiKey);
+	const page = await open(t, server.url + "/#/lock/payroll", { expectedErrors: /401/ });
+	await signIn(page, apiKey);
+	await page.getByRole("button", { name: "Sign out" }).click();
+	await page.getByRole("heading", { name: "Sign in" }).waitFor();
+	assert.equal(page.url(), server.url + "/#/");
+});

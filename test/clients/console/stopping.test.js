@@ -206,3 +206,43 @@ test("the dialogs that end one lease of a dead run lead to the other", async (t)
 	await dialog.getByRole("link", { name: "host-1" }).click();
 	await page.getByRole("table", { name: "Locks" }).getByRole("link", { name: "backup" }).waitFor();
 });
+
+test("a handover says that it has only ended a force-released lease", async (t) => {
+	const server = await serve(t);
+	const page = await open(t, server.url, { clock: Date.now(), expectedErrors: /409/ });
+	for (const name of ["before", "meanwhile"]) {
+		const forceRelease = () => server.request("DELETE", `/v1/locks/${name}/holders?reason=hung`);
+		const { key } = await server.acquire(name, { owner: "writer", ttl: 600 });
+		for (const [i, owner] of ["head", "chosen"].entries()) {
+			void server.acquire(name, { owner, ttl: 600, wait: 600 }).catch(() => {});
+			await waitForQueue(server, name, i + 1);
+		}
+
+		if (name === "before") await forceRelease();
+		await page.goto(`${server.url}/#/lock/${name}`);
+		await page.getByRole("heading", { name, exact: true }).waitFor();
+		await page.getByRole("button", { name: "Hand over…" }).click();
+		const dialog = page.getByRole("dialog");
+		assert.equal((await dialog.innerText()).includes("cannot be handed over"), name === "before");
+		if (name === "meanwhile") await forceRelease();
+
+		await page.getByLabel("New holder").selectOption("chosen");
+		await page.getByLabel("lock key").fill(key);
+		await page.keyboard.press("Enter");
+		await idle(page);
+		assert.match(await dialog.getByRole("status").innerText(), /^The lock was not handed over, .* That lease has ended/, name);
+		assert.deepEqual(await dialog.getByRole("button").allInnerTexts(), ["Close"], name);
+		assert.equal((await server.request("GET", "/v1/locks/" + name)).holders[0].owner, "head", name);
+	}
+});
+
+test("the page does not promise that a session's stopping lease expires", async (t) => {
+	const server = await serve(t);
+	const { id: session } = await server.request("POST", "/v1/sessions", { owner: "writer", ttl: 600 });
+	await server.acquire("db", { session });
+	await server.request("DELETE", "/v1/locks/db/holders?reason=hung");
+
+	const page = await open(t, server.url + "/#/lock/db");
+	assert.match(await page.locator('[data-label="Expires in"]').innerText(), /s at the earliest$/);
+	assert.match(await mainText(page), /In a session, it does not expire while .* again with "Now"/);
+});

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { closeBrowser, nextRefresh, open, serve } from "./harness.js";
+import { closeBrowser, idle, nextRefresh, open, serve } from "./harness.js";
 import { runTask } from "./incident.js";
 
 after(closeBrowser);
@@ -40,7 +40,7 @@ test("the task list shows recent runs and new jobs, and can be filtered", async 
 	await server.request("POST", "/v1/tasks/late", { every: year, start_within: 0.001 });
 	const page = await open(t, server.url + "/#/tasks", { clock: Date.now() });
 	await page.getByRole("img", { name: "1 of 2 runs succeeded. Latest: failed." }).waitFor();
-	await page.getByRole("row", { name: /^late waiting for its first run every 365d0h/ }).waitFor();
+	await page.getByRole("row", { name: /^late waiting for its first run every 365d / }).waitFor();
 	await page.getByLabel("Show").selectOption("failed");
 	await nextRefresh(page);
 	await page.getByRole("link", { name: "late" }).waitFor({ state: "detached" });
@@ -365,6 +365,7 @@ test("a new job that misses its first time is called missed, as in its history",
 
 	const page = await open(t, server.url + "/#/task/report");
 	assert.equal(await fact(page, "Status").innerText(), "missed");
+	assert.deepEqual(await page.locator("dt").allInnerTexts(), ["Status", "Schedule", "Next run", "Waiters"]);
 	await page.getByRole("link", { name: "Tasks" }).click();
 	assert.equal(await page.locator('[data-label="Status"]').innerText(), "missed");
 });
@@ -407,4 +408,43 @@ test("a manual run has one attempt", async (t) => {
 	await runTask(server, "report", job, "fail");
 	const page = await open(t, server.url + "/#/task/report");
 	assert.equal(await fact(page, "Attempt").innerText(), "1 of 1");
+});
+
+test("a schedule's durations are not rounded", async (t) => {
+	const server = await serve(t);
+	await runTask(server, "report", { every: 24.5 * 3600, start_within: 2 * 86400 + 1, overdue_after: 90.5 }, "complete");
+	const page = await open(t, server.url + "/#/task/report");
+	assert.equal(await fact(page, "Schedule").innerText(), "every 1d30m, start within 2d1s, overdue after 1m30.5s");
+});
+
+test("after a retry through Settle, the facts count the attempts as the finding does", async (t) => {
+	const server = await serve(t), job = { every: year, max_attempts: 3, retry_delay: 3000 };
+	await runTask(server, "report", job, "fail");
+	const page = await open(t, server.url + "/#/task/report", { clock: Date.now() });
+	await settle(page, "retry");
+	await page.getByRole("button", { name: "Close" }).click();
+	await runTask(server, "report", job, "fail");
+	await nextRefresh(page);
+
+	assert.match(await page.locator(".cards").innerText(), /Attempt 2 of the run/);
+	assert.equal(await fact(page, "Attempt").innerText(), "2 (1 of 3 since it was settled)");
+});
+
+test("a rejection looks unlike a success, and has its times in the page's zone", async (t) => {
+	const server = await serve(t), job = { cron: "30 2 1 1 *", zone: "Asia/Tokyo", start_within: 2 * year, max_attempts: 1 };
+	await runTask(server, "report", job, "fail");
+	const page = await open(t, server.url + "/#/task/report", { clock: Date.now(), expectedErrors: /409/ });
+	const outcome = page.getByRole("dialog").getByRole("status");
+	const color = () => outcome.evaluate((element) => getComputedStyle(element).color);
+
+	const detail = "The retry of the run of 2020-01-01 17:30:00 UTC is still pending.";
+	await page.route("**/settle", (route) => route.fulfill({ status: 409, json: { code: "task_changed", detail } }), { times: 1 });
+	await settle(page, "retry");
+	await idle(page);
+	assert.equal(await outcome.innerText(), "The retry of the run of 02/01/2020, 02:30:00 is still pending.");
+	const colorOfRejection = await color();
+
+	await page.getByRole("button", { name: "Settle", exact: true }).click();
+	await page.getByText("The task can be claimed again.").waitFor();
+	assert.notEqual(await color(), colorOfRejection);
 });
