@@ -30,6 +30,7 @@ func TestBulkReadsTakeTurns(t *testing.T) {
 	for request, waits := range map[string]bool{
 		"GET /v1/locks":                   true,
 		"GET /v1/locks?consistency=stale": true,
+		"GET /v1/holdings?owner=ann":      true,
 		"GET /v1/tasks":                   true,
 		"GET /v1/limits":                  true,
 		"GET /v1/tokens":                  true,

@@ -37,10 +37,10 @@ func TestListingMatrix(t *testing.T) {
 	}{
 		{"locks", "POST", "/v1/locks/", `{"owner":"ann"}`, []string{
 			"/v1/locks?limit=1", "/v1/locks?limit=2", "/v1/locks?prefix=x-", "/v1/locks?consistency=stale",
-			"/v1/locks?contains=x&limit=1", "/v1/locks?owner=ann", "/status",
+			"/v1/locks?contains=x&limit=1", "/v1/locks?owner=ann", "/v1/holdings?owner=ann&limit=1", "/status",
 			"KEYS *", "KEYS x-*", "SCAN 0",
 		}},
-		{"tasks", "POST", "/v1/tasks/", `{}`, []string{"/v1/tasks?limit=1", "/v1/tasks?prefix=x-"}},
+		{"tasks", "POST", "/v1/tasks/", `{"owner":"ann"}`, []string{"/v1/tasks?limit=1", "/v1/tasks?prefix=x-", "/v1/holdings?owner=ann"}},
 		{"limits", "PUT", "/v1/limits/", `{"slots":3}`, []string{"/v1/limits?limit=1", "/v1/limits?all=true"}},
 	} {
 		t.Run(kind.name, func(t *testing.T) {

@@ -47,6 +47,16 @@ func TestHeldUpLockIsNotShownAsFree(t *testing.T) {
 	}
 }
 
+func TestElectionBetweenTwoTermsIsNotShownAsFree(t *testing.T) {
+	var out strings.Builder
+	if err := printLock(&out, &lockResponse{Name: "outbox", Election: true}, false); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := out.String(), "outbox: no leader (election)\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestHistorySaysThatItWasCut(t *testing.T) {
 	const note = "\n\nThe history is full: the busiest clients' leases from before 2026-01-"
 	for response, isCut := range map[string]bool{

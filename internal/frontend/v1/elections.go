@@ -1,0 +1,54 @@
+package v1
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/doubledutch-lock/doubledutch/internal/diagnostics"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+// The lock table forgets an election that has neither a leader nor a candidate, which is just when an
+// operator looks for it: its candidates may all be crashing. This file adds such elections to responses,
+// for as long as this node remembers a campaign.
+
+// markElection sets lock.Election if the lock is an election between two terms.
+func (s *Frontend) markElection(lock *locktable.LockInfo) {
+	if lock.NumHolders == 0 && !lock.Election {
+		lock.Election = s.config.Recent.Incidents(lock.Name).Campaigned
+	}
+}
+
+// recentCampaigns returns the sorted names for which this node remembers a campaign.
+func (s *Frontend) recentCampaigns() (names []string) {
+	s.config.Recent.Each(func(name string, incidents diagnostics.Incidents) {
+		if incidents.Campaigned {
+			names = append(names, name)
+		}
+	})
+	slices.Sort(names)
+	return names
+}
+
+// possibleElections lists the locks that the table takes for elections, and those in the sorted
+// campaigns. It reads no other lock.
+func possibleElections(table *locktable.Table, campaigns []string) lockSource {
+	byName := func(lock locktable.LockInfo, name string) int { return cmp.Compare(lock.Name, name) }
+
+	return func(prefix, after string, limit, perLock int) []locktable.LockInfo {
+		page := table.Campaigned(prefix, after, limit, perLock)
+
+		first, _ := slices.BinarySearch(campaigns, max(prefix, after+"\x00"))
+		for _, name := range campaigns[first:] {
+			i, isListed := slices.BinarySearchFunc(page, name, byName)
+			if i >= limit || !strings.HasPrefix(name, prefix) {
+				break
+			}
+			if !isListed {
+				page = slices.Insert(page, i, describeLock(table, name, perLock))
+			}
+		}
+		return page[:min(len(page), limit)]
+	}
+}
