@@ -378,7 +378,7 @@ func (hc *historyChecker) endReason(x *chkTask, h *chkLease, e Event, cmds []*co
 			f := c.GetFinishTask()
 			if f != nil && f.GetName() == name && f.GetKey() == key && f.GetFailed() == (e.Kind == EventTaskFailed) {
 				x.result = e.Task.Text
-				hasStopError := h.isStopping && hc.level >= command.VersionStopErrors
+				hasStopError := h.isStopping && hc.level >= legacy.VersionStopErrors
 				if hasStopError && strings.HasPrefix(e.Task.Text, "stopped by ") || !hasStopError && e.Task.Text == f.GetText() {
 					return nil
 				}

@@ -17,10 +17,27 @@ type mLimit struct {
 	per    time.Duration
 	paused bool
 	since  Time // when it was paused, or the cluster version first stored that
+	open   bool // the next claim decides per
 }
 
 func (m *model) paused(lock string) bool {
 	return slices.ContainsFunc(m.limits, func(l mLimit) bool { return l.lock == lock && l.paused })
+}
+
+// openLimit returns the lock's limit if its window is open, and otherwise nil.
+func (m *model) openLimit(lock string) *mLimit {
+	if i := slices.IndexFunc(m.limits, func(l mLimit) bool { return l.lock == lock && l.open }); i >= 0 {
+		return &m.limits[i]
+	}
+	return nil
+}
+
+// perFor returns the window that applies to a request for the given one.
+func (l *mLimit) perFor(requested int64) int64 {
+	if l.open {
+		return requested
+	}
+	return int64(l.per)
 }
 
 // PausedSince models Table.PausedSince.
@@ -102,13 +119,14 @@ func (m *model) putLimit(cmd *command.PutLimit) *Outcome {
 
 // newLimit returns the limit that cmd sets, or false if cmd is invalid.
 func (m *model) newLimit(cmd *command.PutLimit) (mLimit, bool) {
-	limit := mLimit{cmd.GetName(), cmd.GetSlots(), time.Duration(cmd.GetPer()), cmd.GetPause(), m.now}
+	limit := mLimit{cmd.GetName(), cmd.GetSlots(), time.Duration(cmd.GetPer()), cmd.GetPause(), m.now, false}
 	if since, ok := m.PausedSince(limit.lock); ok {
 		limit.since = since
 	}
-	slots, per, _ := m.kind(limit.lock)
+	slots, per, fixed := m.kind(limit.lock)
 	if cmd.GetKeepPer() {
 		limit.per = per
+		limit.open = m.level >= command.VersionOpenWindows && (!fixed || m.openLimit(limit.lock) != nil)
 	}
 
 	switch {
@@ -196,12 +214,12 @@ func (m *model) limited(cmd *command.Acquire) *command.Acquire {
 	for _, limit := range m.limits {
 		if limit.lock == cmd.GetName() && cmd.GetSet() == nil {
 			cmd.Slots = limit.slots
-			cmd.Per = int64(limit.per)
+			cmd.Per = limit.perFor(cmd.GetPer())
 		}
 		for _, member := range cmd.GetSet() {
 			if limit.lock == member.GetName() {
 				member.Slots = limit.slots
-				member.Per = int64(limit.per)
+				member.Per = limit.perFor(member.GetPer())
 			}
 		}
 	}
@@ -225,7 +243,7 @@ func (m *model) checkFit(lock string, spec mLockSpec) *Outcome {
 	outcome := Outcome{}
 	switch {
 	case m.known(lock) && m.isTree(lock) != spec.GetTree(),
-		fixed && (slots != spec.GetSlots() || per != time.Duration(spec.GetPer())),
+		fixed && (slots != spec.GetSlots() || per != time.Duration(spec.GetPer()) && m.openLimit(lock) == nil),
 		spec.GetSlots() > 0 && spec.GetMode() == Shared:
 		outcome = m.mismatch(lock)
 	case spec.GetSlots() == 0 && spec.GetTake() > 1:

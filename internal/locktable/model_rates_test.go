@@ -85,6 +85,11 @@ func (m *model) setRate(lock string, slots uint32, per time.Duration) {
 
 // fixKind lets the new claim determine its lock's kind, if that is still open.
 func (m *model) fixKind(claim *mClaim) {
+	if limit := m.openLimit(claim.lock); limit != nil {
+		limit.open = false
+		limit.per = claim.per
+		m.setRate(claim.lock, claim.slots, claim.per)
+	}
 	if _, _, fixed := m.kind(claim.lock); !fixed {
 		m.setRate(claim.lock, claim.slots, claim.per)
 	}

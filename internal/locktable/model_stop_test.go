@@ -110,7 +110,7 @@ func (m *model) recordStop(task *mTask, claim *mClaim) {
 	if cause == (mCause{}) && claim.isStopping() {
 		cause = mCause{claim.stop.By, claim.stop.Reason}
 	}
-	if cause == (mCause{}) || m.level < command.VersionStopErrors {
+	if cause == (mCause{}) || m.level < legacy.VersionStopErrors {
 		return
 	}
 

@@ -35,6 +35,7 @@ var lastOf = map[uint32]struct {
 	11: {Conflict, EventTaskOutdated},
 	12: {Conflict, EventTaskStopping},
 	13: {Conflict, EventTaskStopping},
+	14: {Conflict, EventTaskStopping},
 }
 
 // level5Fields are the fields that level 5 added to existing commands.

@@ -79,6 +79,7 @@ func completeLog(seed int64) (entries []*command.Entry, missing []string) {
 
 	b.addScript(level12Cases())
 	b.addScript(level13Script)
+	b.addScript(level14Script())
 	b.add(0, command.FromCalendar(&command.Calendar{At: 1, Force: true}), command.FromConfigure(&command.Configure{Settings: smallSettings()}))
 
 	b.addRandomEntries(seed)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 )
 
@@ -112,16 +113,30 @@ func (s *swarm) forgetTask() *command.Command {
 }
 
 func (s *swarm) controlTask() *command.Command {
-	if s.table.Level() >= command.VersionStopErrors && s.rng.Intn(3) == 0 {
+	if s.table.Level() >= legacy.VersionStopErrors && s.rng.Intn(3) == 0 {
 		name := s.task()
 		return command.FromControlTask(&command.ControlTask{
 			Name: name, Action: command.TaskControl_CONTROL_STOP, Token: s.table.tasks.Describe(name).Token, Now: s.rng.Intn(2) == 0,
 			Owner: "ada", Reason: s.text(),
 		})
 	}
-	return command.FromControlTask(&command.ControlTask{
+
+	control := &command.ControlTask{
 		Name: s.task(), Action: command.TaskControl(s.upTo(3)), Owner: "ada", Duration: s.ticks(4) - s.tick, Reason: s.text(),
-	})
+	}
+	if s.uses("several operators") {
+		control.Owner = pick(s.rng, []string{"ada", "bob", Verified("ci", "ada")})
+		control.Reason = pick(s.rng, []string{"", "upgrade"})
+	}
+	switch control.GetAction() {
+	case command.TaskControl_CONTROL_RESUME:
+		if control.All = s.oneIn(3); control.GetAll() {
+			control.Reason = ""
+		}
+	case command.TaskControl_CONTROL_TRIGGER:
+		control.RequestId = uint64(s.rng.Intn(3))
+	}
+	return command.FromControlTask(control)
 }
 
 func (s *swarm) calendar() *command.Command {

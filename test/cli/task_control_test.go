@@ -14,7 +14,7 @@ import (
 func TestRejectedPauseAdvisesACommandThatWithdrawsTheManualRun(t *testing.T) {
 	t.Parallel()
 	const reason = `-it's "$(exit 1)"; echo \n # *`
-	s := startServer(t, doubledutch(t, "--volatile"))
+	s := startWithMaxVersion(t, "13", "--volatile")
 
 	for name, limit := range map[string][]string{"endless": nil, "limited": {"--for", "4h"}} {
 		call := s.client("run", name, "--every", "3650d", "--", "echo", "ran")

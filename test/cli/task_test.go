@@ -90,7 +90,7 @@ func TestPauseAndTrigger(t *testing.T) {
 	s.client("task", "ls").check(exitcode.OK, "job   paused")
 	s.client("task", "trigger", "job", "--owner", "bo").check(exitcode.OK, `triggered "job"`)
 	call("ran\n")
-	s.client("task", "resume", "job").check(exitcode.OK, `resumed "job"`)
+	s.client("task", "resume", "job", "--owner", "ada").check(exitcode.OK, `resumed "job"`)
 	call("")
 	s.client("task", "history", "job").check(exitcode.OK, "manual run, triggered by bo")
 	s.client("task", "history", "job").check(exitcode.OK, "resumed it: upgrade")

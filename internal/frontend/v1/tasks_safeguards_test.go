@@ -19,6 +19,9 @@ import (
 
 const nightlyAtMostOnce = nightly + `,"at_most_once":true`
 
+// newJobAtVersion13 returns a job on a server that allows it only one pause at a time.
+func newJobAtVersion13(t *testing.T) *job { return &job{T: t, srv: servertest.StartAtVersion(t, 13)} }
+
 // reject requires that a control fails and changes nothing, and returns the error's detail.
 func (j *job) reject(action, body string, wantParts ...string) (detail string) {
 	j.Helper()
@@ -109,7 +112,7 @@ func TestSecondPauseNeverShortensAPauseUnseen(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				j := newJob(t)
+				j := newJobAtVersion13(t)
 				j.at("11-04 02:30").succeed(nightly)
 				j.at("11-04 03:00").srv.OK("POST", "/v1/tasks/t/pause", row.first)
 
@@ -127,7 +130,7 @@ func TestSecondPauseNeverShortensAPauseUnseen(t *testing.T) {
 // The advice to resume the job would let it run, so only a request for a shorter pause gets it.
 func TestRejectedPauseThatShortensNothingAdvisesNoResume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		j := newJob(t)
+		j := newJobAtVersion13(t)
 		j.at("11-04 02:30").succeed(nightly)
 		if detail := j.control("pause", "").reject("pause", `{"reason":"corrupt"}`); strings.Contains(detail, "To shorten") {
 			t.Errorf("the error is %q", detail)
@@ -137,7 +140,7 @@ func TestRejectedPauseThatShortensNothingAdvisesNoResume(t *testing.T) {
 
 func TestPauseThatHasEndedRestrictsNoLaterOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		j := newJob(t)
+		j := newJobAtVersion13(t)
 		j.at("11-04 02:30").succeed(nightly)
 		j.control("pause", `,"reason":"corrupt"`).control("resume", "").control("pause", `,"duration":60`)
 		time.Sleep(time.Minute)
@@ -150,7 +153,7 @@ func TestRejectedPauseNamesTheRunThatWillStillStart(t *testing.T) {
 	const withdraw = `is pending, and will start despite the pause. To withdraw it, use: ` +
 		`doubledutch task pause t --for=3601s --owner='ada' --reason='it'\''s $HOME'`
 	synctest.Test(t, func(t *testing.T) {
-		j := newJob(t)
+		j := newJobAtVersion13(t)
 		j.at("11-04 02:30").fail(nightly)
 		j.at("11-04 03:00").control("pause", `,"reason":"it's $HOME","duration":3600`)
 
@@ -167,7 +170,7 @@ func TestRejectedPauseNamesTheRunThatWillStillStart(t *testing.T) {
 
 func TestRejectedPauseOfAJobThatIsBeingDeletedPromisesNoPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		j := newJob(t)
+		j := newJobAtVersion13(t)
 		j.at("11-04 02:30").claim(nightly, "status=claimed").control("pause", `,"reason":"corrupt"`)
 		j.srv.Want(202, "*", "DELETE", "/v1/tasks/t?token="+servertest.FencingToken(j.show()), "")
 		j.reject("pause", `{}`, "is being deleted")
@@ -215,12 +218,12 @@ func TestTriggerIsRejectedWhileAnAtMostOnceAttemptRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newJob(t)
 		token := servertest.FencingToken(j.at("11-04 02:30").claim(nightlyAtMostOnce, "status=claimed").show())
-		j.reject("trigger", "", "at-most-once attempt is running", "fencing token "+token)
+		j.reject("trigger", "", "at-most-once attempt of the run scheduled for 2126-11-04 02:30:00 UTC is running", "fencing token "+token)
 		j.complete()
 
 		// The request for a manual run lasts until its attempt ends, and must not admit a second one.
 		j.control("trigger", "").control("trigger", "").claim(nightlyAtMostOnce, "status=claimed manual=true")
-		j.reject("trigger", "", "at-most-once attempt is running")
+		j.reject("trigger", "", "at-most-once attempt of the manual run")
 		j.complete()
 
 		// A claim whose work has yet to start serves the trigger too.
@@ -246,19 +249,18 @@ func TestNoFindingAdvisesARetryAfterAManualSuccessInThePeriod(t *testing.T) {
 	})
 }
 
-func TestRejectedAndDeniedPausesAreAuditedAndRevealNothing(t *testing.T) {
+func TestRejectedAndDeniedControlsAreAuditedAndRevealNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv, admin := servertest.StartAudited(t), bearer(servertest.CanaryAPIKey)
-		srv.OK("POST", "/v1/tasks/job", `{"every":3600}`, admin...)
-		srv.OK("POST", "/v1/tasks/job/pause", `{"owner":"ann","reason":"corrupt"}`, admin...)
-		want := audit.Line{Action: "pause_task", Name: "job", Who: "api key", Owner: "bob", Protocol: "http", Outcome: "refused", Code: "task_changed"}
+		srv.OK("POST", "/v1/tasks/job", `{"every":3600,"at_most_once":true}`, admin...)
+		want := audit.Line{Action: "trigger_task", Name: "job", Who: "api key", Owner: "bob", Protocol: "http", Outcome: "refused", Code: "task_changed"}
 
-		srv.Problem(409, apierr.CodeTaskChanged, "POST", "/v1/tasks/job/pause", `{"owner":"bob"}`, admin...)
+		srv.Problem(409, apierr.CodeTaskChanged, "POST", "/v1/tasks/job/trigger", `{"owner":"bob"}`, admin...)
 		srv.WantLastLine(want)
 
-		denial := srv.Problem(403, apierr.CodeForbidden, "POST", "/v1/tasks/job/pause", `{"owner":"bob"}`, bearer(servertest.WebSecret)...)
+		denial := srv.Problem(403, apierr.CodeForbidden, "POST", "/v1/tasks/job/trigger", `{"owner":"bob"}`, bearer(servertest.WebSecret)...)
 		lines := srv.Lines()
-		if last := lines[len(lines)-1]; last.Code != "forbidden" || strings.Contains(fmt.Sprint(denial), "corrupt") {
+		if last := lines[len(lines)-1]; last.Code != "forbidden" || strings.Contains(fmt.Sprint(denial), "running") {
 			t.Errorf("the denial is %v, and its line in the audit log %+v", denial, last)
 		}
 	})
@@ -266,7 +268,7 @@ func TestRejectedAndDeniedPausesAreAuditedAndRevealNothing(t *testing.T) {
 
 func TestPauseCountsOnceAgainstMaxRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		srv := servertest.Start(t)
+		srv := servertest.StartAtVersion(t, 13)
 		token := servertest.NewToken("ops", "ops", "task:*")
 		token.MaxRequests = 1
 		srv.PutToken(token)

@@ -158,9 +158,10 @@ func TestPauseAppliesAgainOnlyIfTheWrongClockHadEndedIt(t *testing.T) {
 		act     func(*story)
 		want    time.Duration
 	}{
-		"the clock ended it":      {command.Version, func(*story) {}, nothing},
-		"an operator replaced it": {command.Version, func(s *story) { s.pause(time.Minute, "") }, time.Hour},
-		"version 11":              {11, func(*story) {}, time.Hour},
+		"the clock ended it":                {command.Version, func(*story) {}, nothing},
+		"another followed it":               {command.Version, func(s *story) { s.pause(time.Minute, "") }, nothing},
+		"another followed it in version 13": {13, func(s *story) { s.pause(time.Minute, "") }, time.Hour},
+		"version 11":                        {11, func(*story) {}, time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, j := newStory(t, row.version), job{cron: hourly}
@@ -186,8 +187,8 @@ func TestStepBackKeepsTheEndOfAPauseThatStillApplies(t *testing.T) {
 	}
 }
 
-func TestStepBackDoesNotReviveAPauseThatAnotherHasFollowed(t *testing.T) {
-	s := newStory(t, command.Version)
+func TestStepBackInVersion13DoesNotReviveAPauseThatAnotherHasFollowed(t *testing.T) {
+	s := newStory(t, 13)
 	s.call(job{cron: hourly}, success, 0)
 	s.pause(90*time.Minute, "")
 	s.whileAhead(2*time.Hour, func() { s.pause(time.Minute, "") })

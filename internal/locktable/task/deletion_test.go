@@ -54,7 +54,7 @@ func (w *world) checkDeletionIsPending() {
 	for _, action := range []command.TaskControl{
 		command.TaskControl_CONTROL_PAUSE, command.TaskControl_CONTROL_RESUME, command.TaskControl_CONTROL_TRIGGER,
 	} {
-		if w.control(action, 0) {
+		if w.control(&command.ControlTask{Action: action, Owner: "operator"}).Code == locktable.Done {
 			w.oracle.fail("%v was accepted for a record that is being deleted", action)
 		}
 	}

@@ -103,7 +103,7 @@ func (l *jobLog) next() (locktable.Outcome, []locktable.Event) {
 		return l.apply(command.FromRenewTask(&command.RenewTask{Name: "job", Key: l.claimant, Start: true}))
 	case isRunning && l.has(legacy.VersionStopping) && l.uses("force-releases") && l.intN(2) == 0:
 		return l.apply(l.forceRelease(info.Token))
-	case isRunning && l.has(command.VersionStopErrors) && l.uses("stops") && l.intN(2) == 0:
+	case isRunning && l.has(legacy.VersionStopErrors) && l.uses("stops") && l.intN(2) == 0:
 		return l.apply(l.stop(info.Token))
 	case isRunning && l.intN(2) == 0:
 		return l.apply(l.end())
@@ -246,5 +246,18 @@ func (l *jobLog) verdict(newestToken uint64) *command.Command {
 
 func (l *jobLog) control(action command.TaskControl) *command.Command {
 	duration := l.minutes(0, 30, 150)
-	return command.FromControlTask(&command.ControlTask{Name: "job", Action: action, Owner: "operator", Duration: int64(duration)})
+	control := &command.ControlTask{Name: "job", Action: action, Owner: "operator", Duration: int64(duration)}
+	if !l.has(command.VersionOwnPauses) {
+		return command.FromControlTask(control)
+	}
+
+	control.Owner = oneOf(l, "operator", "operator", "deployment")
+	control.Reason = oneOf(l, "", "", "upgrade")
+	switch action {
+	case command.TaskControl_CONTROL_RESUME:
+		control.All = control.GetReason() == "" && l.intN(2) == 0
+	case command.TaskControl_CONTROL_TRIGGER:
+		control.RequestId = uint64(l.intN(3))
+	}
+	return command.FromControlTask(control)
 }

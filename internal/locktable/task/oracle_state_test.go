@@ -48,27 +48,6 @@ func corrected(t, now time.Time, step time.Duration) time.Time {
 	return t
 }
 
-// pause is the latest pause. A time before its end has no window (T3) and no deadline (T5, T6).
-type pause struct {
-	since, until time.Time
-	resumed      bool // an operator has ended it
-}
-
-// covers reports whether t is before the end of the pause.
-func (p *pause) covers(t time.Time) bool { return t.Before(p.until) }
-
-// setBack keeps the end of a pause that began before the corrected time, unless an operator has ended
-// it. Any other end that is now in the future moves with the clock.
-func (p *pause) setBack(now time.Time, step time.Duration) {
-	if p.resumed || p.since.After(now) {
-		p.until = corrected(p.until, now, step)
-	}
-	p.since = corrected(p.since, now, step)
-	if p.until.Before(p.since) { // a pause cannot end before it has begun
-		p.until = p.since
-	}
-}
-
 // latestAttempt is the attempt that started last. There is one at a time (T1).
 type latestAttempt struct {
 	run              *run // nil once the attempt has ended

@@ -47,7 +47,7 @@ func TestSecondPauseChangesTheOneInForce(t *testing.T) {
 	s := newStory(t, command.Version)
 	s.call(job{cron: hourly}, success, 0)
 	s.elapsed = 30 * time.Minute
-	s.pause(0, "")
+	s.pause(0, "stocktaking")
 	s.elapsed = 150 * time.Minute
 	s.pause(day, "stocktaking")
 	s.elapsed = 210 * time.Minute

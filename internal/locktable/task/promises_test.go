@@ -66,6 +66,7 @@ func TestScheduledJobsKeepTheirPromises(t *testing.T) {
 	mixes := map[string][]feature{"plain": nil, "all": all, "edits and operators": {edits, operators, longRuns}}
 	mixes["queues"] = []feature{waiters, longRuns}
 	mixes["pauses and triggers"] = []feature{pauses, triggers, waiters, reservations, operators}
+	mixes[string(severalOwners)] = []feature{severalOwners, pauses, triggers, clockSteps, operators, waiters}
 	mixes[string(lateCalls)] = []feature{lateCalls}
 	mixes[string(interruptions)] = []feature{interruptions, reservations, waiters}
 	mixes[string(smallSteps)] = []feature{smallSteps}

@@ -36,6 +36,8 @@ func TestReleasedVersionsReplayJobsAsBefore(t *testing.T) {
 		{12, 12, "8dc9fb641f06e82f", "9465c3338bad467c"},
 		{12, 13, "847f7064caa1509b", "a792d17ebe0d43ea"},
 		{13, 13, "0508264339ff3873", "f322e86a4f9af771"},
+		{13, 14, "2e216d6bee92e805", "8cf8b01f9db75f82"},
+		{14, 14, "b80f79581f7ff713", "b86663584fb659ea"},
 	} {
 		t.Run(fmt.Sprintf("version %d to %d", row.from, row.to), func(t *testing.T) {
 			logs, want := manyLogs, row.afterMany
