@@ -52,51 +52,20 @@ func TestShortenedTTLIsAdopted(t *testing.T) {
 	})
 }
 
-func TestLengthenedTTLIsAdopted(t *testing.T) {
+func TestLeaseOutlastsATTLThatIsRaisedAndPutBack(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *fixture) {
-		lease := b.lock(b.client(), "x", TTL(3*time.Second))
+		lease := b.lock(b.client(), "x", TTL(30*time.Second))
 		b.server.changeTTL("x", time.Hour)
+		time.Sleep(time.Minute)
 
-		time.Sleep(10 * time.Minute)
+		b.server.changeTTL("x", 30*time.Second)
+		time.Sleep(time.Minute)
 
 		wantValid(t, lease)
-		if renewals := b.server.count("renew x"); renewals != 1 {
-			t.Errorf("got %d renewals, want 1", renewals)
+		if b.server.holder("x") == 0 {
+			t.Error("the lease has expired on the server")
 		}
 	})
-}
-
-func TestShortestTTLOfOverlappingRenewalsCounts(t *testing.T) {
-	type renewed struct{ sent, received, ttl seconds }
-	for _, test := range []struct {
-		name    string
-		results []renewed
-		wantEnd seconds // without the drift allowance
-	}{
-		{"newer request is shorter", []renewed{{10, 14, 30}, {13, 15, 5}}, 18},
-		{"newer request is shorter, and overtakes", []renewed{{13, 14, 5}, {10, 14.5, 30}}, 18},
-		{"older request is shorter", []renewed{{10, 14, 5}, {13, 14.5, 30}}, 18},
-		{"older request is shorter, and is overtaken", []renewed{{13, 14, 30}, {10, 15, 5}}, 18},
-		{"longer one overlaps only the second", []renewed{{10, 12, 5}, {11, 14, 10}, {13, 15, 30}}, 18},
-		{"longer one overlaps none", []renewed{{10, 12, 5}, {13, 14, 30}}, 43},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *fixture) {
-				c, suspend := b.suspendableClient(WithMargin(0))
-				lease := b.lock(c, "x", TTL(30*time.Second))
-
-				for _, result := range test.results {
-					suspend(instant(result.received.duration()).sub(c.clock.now()))
-					lease.renewal.extend(instant(result.sent.duration()), &grantResponse{ExpiresIn: result.ttl})
-				}
-
-				end := time.Duration(c.clock.now()) + lease.Remaining()
-				if early := test.wantEnd.duration() - end; early <= 0 || early > 300*time.Millisecond {
-					t.Errorf("the lease ends at %v, want just before %v", end, test.wantEnd.duration())
-				}
-			})
-		})
-	}
 }
 
 // Otherwise a claim whose report has failed would keep its task for as long as the process lives.

@@ -3,6 +3,7 @@ package client
 import (
 	"encoding/json"
 	"errors"
+	"net/http"
 	"os"
 	"path/filepath"
 	"testing"
@@ -13,6 +14,7 @@ import (
 type deadlineCase struct {
 	Name     string
 	TTL      seconds
+	Grants   []map[string]seconds
 	Margin   *seconds
 	MaxHold  *seconds `json:"max_hold"`
 	Renewals []struct {
@@ -52,7 +54,7 @@ func (test deadlineCase) check(t *testing.T, b *fixture) {
 	if test.MaxHold != nil {
 		lockOptions = append(lockOptions, MaxHold(test.MaxHold.duration()))
 	}
-	lease := b.lock(c, "x", lockOptions...)
+	lease := b.lock(c, "x", append(lockOptions, Key(test.serveGrants(b)))...)
 
 	for _, renewal := range test.Renewals {
 		advanceTo(renewal.Received)
@@ -66,4 +68,20 @@ func (test deadlineCase) check(t *testing.T, b *fixture) {
 	if got, want := lease.Remaining(), test.Want.duration(); (got - want).Abs() >= time.Millisecond {
 		t.Errorf("got %v left, want %v", got, want)
 	}
+}
+
+// serveGrants puts the case's grants in place of the server's first responses. It returns their lock key.
+func (test deadlineCase) serveGrants(b *fixture) string {
+	key := NewKey()
+	grants := test.Grants
+	b.net.set(func(string, *http.Request) fault {
+		if len(grants) == 0 {
+			return fault{}
+		}
+
+		body := map[string]any{"key": key, "token": 1, "ttl": grants[0]["ttl"], "expires_in": grants[0]["expires_in"]}
+		grants = grants[1:]
+		return fault{response: &fakeResponse{http.StatusOK, body}}
+	})
+	return key
 }

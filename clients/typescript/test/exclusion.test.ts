@@ -112,8 +112,8 @@ describe("exclusion", () => {
 		"a grant"(t: TestContext, now: () => number) {
 			// eslint-disable-next-line @typescript-eslint/unbound-method -- it is called with a renewal
 			const { start } = Renewal.prototype;
-			t.mock.method(Renewal.prototype, "start", function (this: Renewal, ...[, ...rest]: Parameters<typeof start>) {
-				return start.call(this, now(), ...rest);
+			t.mock.method(Renewal.prototype, "start", function (this: Renewal, ...[grant, ...rest]: Parameters<typeof start>) {
+				return start.call(this, { ...grant, sent: now() }, ...rest);
 			});
 		},
 		"a renewal"(t: TestContext, now: () => number) {

@@ -363,15 +363,15 @@ describe("the keeper's node", () => {
 describe("a TTL that another holder of the lock key has changed", () => {
 	const withTTL = (seconds: number) => results([{ status: 200, expires_in: seconds }]);
 
-	it("sets the pace of the renewals", async () => {
+	it("sets the pace of the renewals only if it is shorter", async () => {
 		const lease = await lock(newClient(), "x", 30);
 		ttls.set("x", 1.5); // less than the patience for the request that finds it
 		await until(11_100);
 		ttls.set("x", 60);
 
-		await until(40_000);
+		await until(12_600);
 
-		assert.deepEqual(times(), [10_000, 10_500, 11_000, 11_500, 31_500]);
+		assert.deepEqual(times(), [10_000, 10_500, 11_000, 11_500, 12_000, 12_500]);
 		lease.check();
 	});
 
@@ -383,24 +383,6 @@ describe("a TTL that another holder of the lock key has changed", () => {
 
 		assert.equal(world.now, 11_480);
 	});
-
-	// The requests are sent at 10 s and 13 s, and the server may have applied the one with 5 s last.
-	for (const [first, second] of [[5, 30], [30, 5]] as const) {
-		for (const [order, firstDelay] of [["in order", 3_500], ["out of order", 4_500]] as const) {
-			it(`counts as 5 s if overlapping requests return ${first} s and ${second} s, ${order}`, async () => {
-				const replies = [[firstDelay, first], [1_000, second]] as const;
-				respond = () => {
-					const reply = replies[sent.length - 1];
-					return reply && world.sleep(reply[0]).then(() => withTTL(reply[1]));
-				};
-				const lease = await lock(newClient(), "x", 30);
-
-				await world.run(lease.over());
-
-				assert.equal(world.now, 13_000 + 4_450);
-			});
-		}
-	}
 
 	for (const [thread, backup] of [[5, 30], [30, 5]] as const) {
 		it(`counts as 5 s if the thread gets ${thread} s, and meanwhile its backup gets ${backup} s`, async () => {
@@ -420,10 +402,10 @@ describe("a TTL that another holder of the lock key has changed", () => {
 	}
 
 	it("reaches the thread from a renewal that the application has made", async () => {
-		const grant = { ttl: 30_000, margin: 500, renewedAt: 0, receivedAt: 0, validUntil: 29_200, holdEnd: NEVER, isConfirmed: false };
+		const grant = { ttl: 30_000, margin: 500, renewedAt: 0, validUntil: 29_200, holdEnd: NEVER, isConfirmed: false };
 		const core = Reflect.get(await lock(newClient(), "other", 30), "core") as RenewingCore;
 		const record = new LeaseRecord({ lock: "x", key: "k" }, { ...grant }, core.keeper, core, () => undefined);
-		const renewed = { ...grant, ttl: 3_000, renewedAt: 1_000, receivedAt: 1_100, validUntil: 3_470, isConfirmed: true };
+		const renewed = { ...grant, ttl: 3_000, renewedAt: 1_000, validUntil: 3_470, isConfirmed: true };
 
 		record.resume(renewed);
 

@@ -231,13 +231,12 @@ def _accept(settings: Settings, acquisition: Acquisition, result: CallResult) ->
     if acquisition.session is not None:
         acquisition.check_session()
         return AcquireResult(result.fields, None)
-    ttl, expires_in = protocol.lease_of(result.fields)
-    validity = Validity(settings.clock, result.sent, expires_in, settings.margin_of(ttl), ttl)
+    validity = _validity_of(settings, result, acquisition.ttl)
     for tries in range(MAX_INITIAL_RENEWALS + 1):
-        if validity.remaining() >= ttl / 2:
+        if validity.remaining() >= validity.ttl / 2:
             break
         if tries == MAX_INITIAL_RENEWALS:
-            raise _too_slow(settings, ttl)
+            raise _too_slow(settings, validity.ttl)
         granted = protocol.granted_target(acquisition.target, result.fields)
         renewed = yield from acquisition.call(settings, protocol.renew(granted, acquisition.key))
         if renewed.problem is not None:
@@ -247,10 +246,19 @@ def _accept(settings: Settings, acquisition: Acquisition, result: CallResult) ->
             acquisition.key, acquisition.pending = protocol.new_key(), False
             acquisition.expired_grants += 1
             return None
-        ttl, expires_in = protocol.lease_of(renewed.fields)
-        validity = Validity(settings.clock, renewed.sent, expires_in, settings.margin_of(ttl))
+        validity = _validity_of(settings, renewed, validity.ttl)
     validity.limit(acquisition.max_hold)
     return AcquireResult(result.fields, validity)
+
+
+def _validity_of(settings: Settings, result: CallResult, max_ttl: float) -> Validity:
+    """Returns the validity that a grant, or the renewal of a late one, guarantees.
+
+    A take-over with an existing lock key gets the stored TTL, which counts only up to `max_ttl`.
+    """
+    stored_ttl, expires_in = protocol.lease_of(result.fields)
+    ttl = min(stored_ttl, max_ttl)
+    return Validity(settings.clock, result.sent, min(expires_in, ttl), settings.margin_of(ttl), ttl)
 
 
 def _release_if_broken(settings: Settings, acquisition: Acquisition, problem: Problem) -> Flow[None]:
@@ -294,7 +302,8 @@ def open_session(settings: Settings, session: str, ttl: float, owner: str, metad
         if result.problem is not None:
             raise Refused(result.problem)
         yield from check_cluster(settings, result.endpoint)
-        validity = Validity(settings.clock, result.sent, protocol.lease_of(result.fields)[1], settings.margin_of(ttl))
+        validity = _validity_of(settings, result, ttl)
+        ttl = validity.ttl
         if validity.remaining() >= ttl / 2 or tries == MAX_TRIES:
             break
         request = protocol.renew_session(session)

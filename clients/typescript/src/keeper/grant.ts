@@ -18,15 +18,25 @@ const MAX_INITIAL_RENEWALS = 3;
 /** The error codes for a renewal that arrives after expiry. */
 const EXPIRED = new Set(["not_held", "not_claimant", "no_session"]);
 
+/** The server's response that has granted a lease, and what the client knows of its request. */
+export interface ReceivedGrant {
+	readonly sent: number;
+	/** A take-over with an existing lock key gets the stored TTL, which may be longer. */
+	readonly requestedTTL: number;
+	readonly fields: Fields;
+}
+
 /** Sets the times of a lease from its grant. Throws if the TTL is too short for the margin. */
-export function recordGrant(core: Core, validity: Validity, sent: number, grant: Fields): void {
+export function recordGrant(core: Core, validity: Validity, grant: ReceivedGrant): void {
+	const { sent, requestedTTL, fields } = grant;
 	const { timing, what } = validity;
-	timing.ttl = grant.ms("ttl");
+	timing.ttl = Math.min(requestedTTL, fields.ms("ttl"));
 	timing.margin = core.settings.margin ?? Math.min(timing.ttl / 20, 500);
-	timing.validUntil = deadlineOf(sent, grant.ms("expires_in"), timing.margin);
+	const left = Math.min(fields.ms("expires_in"), timing.ttl);
+	timing.validUntil = deadlineOf(sent, left, timing.margin);
 
 	// A retry may fetch an older grant, whose first renewal is due that much sooner.
-	timing.renewedAt = sent - Math.max(timing.ttl - grant.ms("expires_in"), 0);
+	timing.renewedAt = sent - (timing.ttl - left);
 
 	if (timing.margin * 3 > timing.ttl) {
 		const text =
@@ -58,7 +68,10 @@ export async function renewLateGrant(
 		const result = await renewAlone(core, subject, { uselessAfter, signal });
 		if (signal?.aborted) throw signal.reason;
 
-		if (result.kind === "success") recordGrant(core, validity, result.sent, result.fields);
+		if (result.kind === "success") {
+			const { sent, fields } = result;
+			recordGrant(core, validity, { sent, requestedTTL: validity.timing.ttl, fields });
+		}
 		if (result.kind !== "rejected") continue;
 
 		// The caller never received this lease, so its expiry is not a LeaseLostError.

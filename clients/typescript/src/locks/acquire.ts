@@ -41,6 +41,11 @@ import { describe, isStaleSequence, Lease, type ParentSession, releaseRequest } 
  */
 export const DEFAULT_TTL = 30_000;
 
+/** Returns the TTL that these options request, in milliseconds. */
+export function requestedTTLOf({ ttl }: Pick<AcquireOptions, "ttl">): number {
+	return ttl === undefined ? DEFAULT_TTL : milliseconds("ttl", ttl);
+}
+
 /** How often in a row an acquire takes a new lock key because its grant ended before it arrived. */
 export const MAX_RESTARTS = 3;
 
@@ -175,7 +180,7 @@ class Acquisition {
 		const [first] = wanted;
 		if (!first) throw new RefusedError("invalid_field", "The array of locks is empty.");
 
-		const ttl = options.ttl === undefined ? undefined : milliseconds("ttl", options.ttl);
+		const ttl = requestedTTLOf(options);
 		if (session) checkNoSessionOption(options);
 		const wait = options.wait === undefined ? Infinity : milliseconds("wait", options.wait);
 
@@ -193,7 +198,7 @@ class Acquisition {
 			...requestFieldsOf(options),
 		};
 
-		const expectedTTL = session?.renewal.validity.timing.ttl ?? ttl ?? DEFAULT_TTL;
+		const expectedTTL = session?.renewal.validity.timing.ttl ?? ttl;
 		this.#waiting = new Waiting(core.platform, expectedTTL, wait);
 		this.#key = checkedKey(options.key) ?? makeKey(core.platform);
 		this.#isCallersKey = options.key !== undefined;
@@ -300,7 +305,8 @@ class Acquisition {
 				session.check();
 				lease.renewal.joinSession(lease.token);
 			} else {
-				await lease.keep(sent, fields, signal, this.#maxHold);
+				const requestedTTL = requestedTTLOf(this.#options);
+				await lease.keep({ sent, requestedTTL, fields }, signal, this.#maxHold);
 			}
 			return lease;
 		} catch (error) {

@@ -1,6 +1,7 @@
 import type { Request } from "../call/call.js";
 import type { ReleaseRequest } from "../call/core.js";
 import { errorOf, rejectionOf, type Result } from "../call/result.js";
+import type { ReceivedGrant } from "../keeper/grant.js";
 import { Renewal } from "../keeper/renewal.js";
 import type { RenewingCore } from "../keeper/renewing-core.js";
 import type { Validity } from "../keeper/validity.js";
@@ -38,19 +39,13 @@ export abstract class Kept {
 	}
 
 	/**
-	 * Starts the renewals of a grant whose request was sent at `sent`. If this throws, the caller must
-	 * release the grant.
+	 * Starts the renewals of a grant. If this throws, the caller must release the grant.
 	 *
 	 * @internal
 	 */
-	keep(
-		sent: number,
-		grant: Fields,
-		signal: AbortSignal | undefined,
-		maxHold: number,
-	): Promise<void> {
+	keep(grant: ReceivedGrant, signal: AbortSignal | undefined, maxHold: number): Promise<void> {
 		const { renewal, validity } = this;
-		return renewal.start(sent, grant, signal, maxHold, {
+		return renewal.start(grant, signal, maxHold, {
 			unreleased: () => (this.needsRelease() && !validity.detectEnd() ? validity.what : undefined),
 			onOrderlyExit: () => this.onOrderlyExit(),
 			finish: (why) => renewal.finish(why),

@@ -19,8 +19,8 @@ import {
 	type Want,
 } from "../values/options.js";
 import { checkSpelling } from "../values/spelling.js";
-import { makeKey, milliseconds, sessionPath } from "../values/values.js";
-import { acquire, DEFAULT_TTL } from "./acquire.js";
+import { makeKey, sessionPath } from "../values/values.js";
+import { acquire, requestedTTLOf } from "./acquire.js";
 import { Held, type Lease } from "./lease.js";
 import { UnconfirmedReleases } from "./unconfirmed.js";
 
@@ -68,9 +68,10 @@ export class Session extends Held {
 		// esbuild renames a class that refers to itself, and logs would show that name.
 		const session = new this(core, id, options.key !== undefined);
 
+		const requestedTTL = requestedTTLOf(options);
 		const body = {
 			id,
-			ttl: (options.ttl === undefined ? DEFAULT_TTL : milliseconds("ttl", options.ttl)) / 1000,
+			ttl: requestedTTL / 1000,
 			owner: options.owner ?? core.settings.owner,
 			...(options.metadata && { metadata: options.metadata }),
 		};
@@ -86,7 +87,8 @@ export class Session extends Held {
 		try {
 			if (result.kind !== "success") throw errorOf("open a session", result);
 			await core.clusterCheck.check(result.from);
-			await session.keep(result.sent, result.fields, options.signal, maxHold);
+			const { sent, fields } = result;
+			await session.keep({ sent, requestedTTL, fields }, options.signal, maxHold);
 		} catch (error) {
 			if (!options.key && (result.kind === "success" || result.mayHaveApplied)) {
 				core.background(() => session.sendRelease(false));

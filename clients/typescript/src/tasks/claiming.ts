@@ -3,7 +3,7 @@ import type { Request } from "../call/call.js";
 import { errorOf, isVerdictOnKey } from "../call/result.js";
 import { Waiting } from "../call/waiting.js";
 import type { RenewingCore } from "../keeper/renewing-core.js";
-import { MAX_RESTARTS, placeOf } from "../locks/acquire.js";
+import { MAX_RESTARTS, placeOf, requestedTTLOf } from "../locks/acquire.js";
 import { DoubleDutchError } from "../values/errors.js";
 import { checkedKey, maxHoldOf } from "../values/options.js";
 import { makeKey, taskPath } from "../values/values.js";
@@ -77,6 +77,7 @@ async function pollForClaim(
 	job: JobContext | undefined,
 ): Promise<Claim | Done<unknown>> {
 	const body = { ...bodyOf(options), key, owner: options.owner ?? core.settings.owner };
+	const requestedTTL = requestedTTLOf(options);
 	const maxHold = maxHoldOf(options);
 	// A reserved claim uses no attempt if its response comes too late. A claim that waits must not be
 	// reserved: `doubledutch run` yields its own claim only to unreserved waiters, so it would
@@ -127,7 +128,7 @@ async function pollForClaim(
 			try {
 				await core.clusterCheck.check(result.from);
 				// The renewals begin first, because another job may block the event loop during `start`.
-				await claim.keep(sent, fields, options.signal, maxHold);
+				await claim.keep({ sent, requestedTTL, fields }, options.signal, maxHold);
 				if (fields.flag("reserved")) await claim.start(options.signal);
 			} catch (error) {
 				claim.renewal.release();

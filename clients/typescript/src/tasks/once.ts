@@ -1,6 +1,6 @@
 import { Waiting } from "../call/waiting.js";
 import type { RenewingCore } from "../keeper/renewing-core.js";
-import { DEFAULT_TTL } from "../locks/acquire.js";
+import { requestedTTLOf } from "../locks/acquire.js";
 import { invalid, NotDoneError, ResultNotKeptError } from "../values/errors.js";
 import { either } from "../values/signals.js";
 import { checkSpelling } from "../values/spelling.js";
@@ -39,10 +39,9 @@ export async function once(
 		);
 	}
 
-	const ttl = options.ttl === undefined ? DEFAULT_TTL : milliseconds("ttl", options.ttl);
 	const waiting = new Waiting(
 		core.platform,
-		ttl,
+		requestedTTLOf(options),
 		options.wait === undefined ? Infinity : milliseconds("wait", options.wait),
 	);
 

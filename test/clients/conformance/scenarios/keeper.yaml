@@ -152,6 +152,32 @@
     - {op: rival, name: $a, wait: 30}
     - {op: check, lease: l, want: lost}
 
+# Another holder of the lock key raises the TTL, and puts it back after the first renewal. A client that
+# adopted the longer TTL would send the next renewal after 20 minutes.
+- name: raised TTL is not adopted
+  idle: true
+  timed: true
+  steps:
+    - {op: acquire, lock: $a, key: "{key}", ttl: 4, lease: l}
+    - {op: change_ttl, name: $a, key: "{key}", ttl: 3600}
+    - {op: pause, after: 2.5}
+    - {op: change_ttl, name: $a, key: "{key}", ttl: 4}
+    - {op: pause, after: 4.5}
+    - {op: rival, name: $a, want: held}
+    - {op: check, lease: l}
+
+# The first holder puts the TTL back before the second has renewed the lease.
+- name: take-over counts the requested TTL
+  idle: true
+  timed: true
+  steps:
+    - {op: acquire, lock: $a, key: "{key}", ttl: 3600, lease: first}
+    - {op: acquire, lock: $a, key: "{key}", ttl: 4, lease: second}
+    - {op: change_ttl, name: $a, key: "{key}", ttl: 4}
+    - {op: pause, after: 4.5}
+    - {op: rival, name: $a, want: held}
+    - {op: check, lease: second}
+
 # Both leases have the same fencing token, which the session's listing therefore still has.
 - name: reentrant lease hides no force-release
   idle: true

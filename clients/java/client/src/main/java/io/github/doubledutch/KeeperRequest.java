@@ -224,13 +224,13 @@ final class KeeperRequest {
 
 	/** Gives the leases a cause for the message of their expiry. */
 	private void recordError(String reason) {
-		for (KeeperSchedule schedule : schedules) schedule.lease.terms.recordError(sent, reason, true);
+		for (KeeperSchedule schedule : schedules) schedule.lease.validity.recordError(sent, reason, true);
 	}
 
 	/** Like {@link #recordError}, but keeps an earlier error, because the last requests have little time. */
 	void recordSilence() {
 		String reason = silence();
-		for (KeeperSchedule schedule : schedules) schedule.lease.terms.recordError(sent, reason, false);
+		for (KeeperSchedule schedule : schedules) schedule.lease.validity.recordError(sent, reason, false);
 	}
 
 	private String silence() {

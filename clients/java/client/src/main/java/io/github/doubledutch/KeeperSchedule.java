@@ -48,7 +48,7 @@ final class KeeperSchedule {
 	private double sent;
 	private double patience;
 	/** The lease's term at that time, or null before the first request. */
-	private TermTracker.Term termWhenSent;
+	private Validity.Term termWhenSent;
 
 	private double waitsSince = Double.NEGATIVE_INFINITY;
 	private double wait;
@@ -77,7 +77,7 @@ final class KeeperSchedule {
 
 	/** Returns when the given share of the pause and of the wait is over. */
 	private double after(double share, double jitter) {
-		TermTracker.Term term = lease.terms.current();
+		Validity.Term term = lease.validity.term();
 		double waitStart = Math.max(waitsSince, Math.min(progress.at, latestRestart));
 		// The limit matters only if the application has shortened the TTL during the wait.
 		double waitEnd = waitStart + share * Math.min(wait, term.ttl() / 4);
@@ -86,7 +86,7 @@ final class KeeperSchedule {
 
 	/** Returns when the given share of the pause is over. This method needs no monitor. */
 	double pauseEnd(double share) {
-		TermTracker.Term term = lease.terms.current();
+		Validity.Term term = lease.validity.term();
 		double pause = term.isRenewal() ? term.ttl() / 3 : Math.min(term.ttl() / 3, MAX_FIRST_PAUSE);
 		return term.start() + share * pause;
 	}
@@ -94,7 +94,7 @@ final class KeeperSchedule {
 	/** Makes the lease due again after its patience, unless a response renews it. Returns the patience. */
 	double recordSent(double now, double tryTimeout, Progress requestProgress) {
 		sent = now;
-		termWhenSent = lease.terms.current();
+		termWhenSent = lease.validity.term();
 		patience = Math.min(Math.max(timeLeft / 4, termWhenSent.ttl() / 20), tryTimeout);
 		waitsSince = now;
 		wait = patience;

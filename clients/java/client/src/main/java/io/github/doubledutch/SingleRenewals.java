@@ -84,14 +84,14 @@ final class SingleRenewals {
 		unansweredTtl = Math.min(unansweredTtl, ttl);
 
 		double remaining = validity.remaining();
-		renewer.terms.shorten(context.clock().now(), ttl);
+		validity.shortenTtl(ttl);
 		renewer.reschedule();
 
 		Response response = send(Map.of("ttl", ttl), context.settings().currentTrace(), policy(remaining));
 		if (response == null) return;
 
 		if (!response.mayHaveApplied()) unansweredTtl = earlierUnanswered;
-		renewer.terms.setMaxTtl(Math.min(ttl, unansweredTtl));
+		validity.resetTtl(Math.min(ttl, unansweredTtl));
 		record(response);
 	}
 

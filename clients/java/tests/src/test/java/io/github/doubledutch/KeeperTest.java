@@ -325,7 +325,7 @@ class KeeperTest {
 		});
 
 		keeper.update(lock("long", 30).renewer);
-		keeper.update(lock("short", 1).renewer);
+		keeper.update(lock("short", 2.4).renewer); // due before the first step, and next after it
 
 		for (int i = 0; i < 3; i++) {
 			assertEquals(1, scheduled.size());

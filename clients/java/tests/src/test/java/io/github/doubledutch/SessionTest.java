@@ -139,7 +139,7 @@ class SessionTest extends SharedServer {
 				default -> FakeNetwork.problem(409, "deadlock", 0);
 			};
 		};
-		try (Session session = network.client("a").build().session()) {
+		try (Session session = network.client("a").build().session(Duration.ofHours(1))) {
 			assertThrows(DeadlockException.class, () -> session.lock("x"));
 			network.sleep(110);
 			await("the release is repeated after not_held", () -> {
