@@ -232,3 +232,37 @@ func TestCycleOfSessionsIsADeadlockOnceNoHolderCanMakeRoom(t *testing.T) {
 		t.Errorf("got %+v, want bob to hold it", lock)
 	}
 }
+
+// countingTable counts the reads of each lock that take time linear in the waiters below it.
+type countingTable struct {
+	*locktable.Table
+	reads map[string]int
+}
+
+func (c countingTable) Lock(name string, limit int) (locktable.LockInfo, bool) {
+	c.reads[name]++
+	return c.Table.Lock(name, limit)
+}
+
+// One such read for each finding would make a survey quadratic.
+func TestChainsDoNotCountTheWaitersBelowASubtreeLock(t *testing.T) {
+	for _, wanted := range []*command.Acquire{{Name: "files/a"}, {Name: "files/", Tree: true}} {
+		s := newScene(t)
+		s.holdAndRenew(&command.Acquire{Name: "files/", Tree: true, Owner: "backup"})
+		wanted.Session = s.client("alice").hold("a").id
+		s.wait(wanted)
+		s.client("dave").wait("a")
+		s.pass(time.Minute)
+
+		table := countingTable{s.table, map[string]int{}}
+		lock, _ := s.table.Lock("a", MaxHolders)
+		found := Analyze(&lock, table, &Incidents{}, s.table.Now())
+
+		if len(found) != 1 || !strings.Contains(found[0].Summary, "by backup") {
+			t.Errorf("%s: got %+v, want a finding that blames backup", wanted.GetName(), found)
+		}
+		if reads := table.reads["files/"]; reads > 0 {
+			t.Errorf("%s: the subtree lock was read %d times", wanted.GetName(), reads)
+		}
+	}
+}

@@ -45,13 +45,13 @@ func (a *analysis) heldUpQueue() {
 
 // causeOf says why the lock that a client waits for is unavailable, as the predicate of a sentence.
 func (a *analysis) causeOf(wait *locktable.Wait) string {
-	other, _ := a.table.Lock(wait.Lock, 1)
+	other := a.table.Restrictions(wait.Lock)
 	switch {
 	case other.Paused:
 		return "is paused by a limit of 0"
 	case other.BlockedUntil != 0:
 		return "is in a lock delay for another " + FormatDuration(other.BlockedUntil.Sub(a.now))
-	case isExhaustedRate(&other):
+	case other.Exhausted:
 		return "is an exhausted rate limit"
 	case wait.Via != "":
 		return fmt.Sprintf("is blocked by %s on %q", Owner(wait.HeldBy), wait.Via)
@@ -61,13 +61,6 @@ func (a *analysis) causeOf(wait *locktable.Wait) string {
 		return "is held by " + Owner(wait.HeldBy)
 	}
 	return "is blocked by the lock delay of a lock above or below it"
-}
-
-// isExhaustedRate reports whether lock is a rate limit that has too few permits left for its first
-// waiter.
-func isExhaustedRate(lock *locktable.LockInfo) bool {
-	return lock.Per > 0 && len(lock.Waiters) > 0 &&
-		lock.Taken+uint64(max(1, lock.Waiters[0].Permits.Take)) > uint64(lock.Slots)
 }
 
 // pausedLimit reports a pause that may have been forgotten.

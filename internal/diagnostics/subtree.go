@@ -85,7 +85,7 @@ func (a *analysis) obstacleOf(blocker *locktable.Blocker) string {
 	switch lock, _ := a.table.Lock(blocker.Name, 1); {
 	case lock.Paused:
 		return "waits because that lock is paused"
-	case isExhaustedRate(&lock):
+	case a.table.Restrictions(blocker.Name).Exhausted:
 		return "waits because that rate limit is exhausted"
 	case lock.NumHolders == 0 && len(lock.Waiters) > 0 && lock.Waiters[0].Set > 0:
 		return "waits for the other locks of a multi-lock request"
