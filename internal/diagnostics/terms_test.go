@@ -44,6 +44,30 @@ func (r *relay) passOn(term, delay time.Duration, owner string) {
 	r.hold(r.leader)
 }
 
+// kill lets the term end by expiry, ttl after its last renewal. The next leader campaigns a second
+// before that.
+func (r *relay) kill(ttl time.Duration, owner string) {
+	r.apply(command.FromRenew(&command.Renew{Name: "shard", Key: r.leader.GetKey(), Ttl: int64(ttl)}), locktable.Renewed)
+	r.leader = candidate(owner)
+
+	r.pass(ttl - time.Second)
+	r.wait(r.leader)
+	r.pass(time.Second)
+}
+
+// Each replacement has a new name, and the timing of a handover.
+func TestKilledLeadersAreNoHandovers(t *testing.T) {
+	r := newRelay(t)
+	for terms := 1; terms <= 8; terms++ {
+		r.kill(10*time.Second, fmt.Sprint("pod-", terms))
+		if terms < 7 {
+			r.want("shard", "")
+		} else {
+			r.want("shard", "short_terms", "killed")
+		}
+	}
+}
+
 // Each step of a rolling deployment moves the shard, and its replicas notice that a moment apart.
 func TestRebalancedShardIsNoFailure(t *testing.T) {
 	r := newRelay(t)
@@ -65,6 +89,7 @@ func TestFailuresAreReportedLateOnlyIfTheyLookLikeHandovers(t *testing.T) {
 		"two fail at once":           {2, time.Millisecond, time.Second, 6},
 		"two fail after 30 s":        {2, 30 * time.Second, -27 * time.Second, 7},
 		"a restart takes 10 s":       {100, 3 * time.Second, 10 * time.Second, 6},
+		"a restart takes 5.5 min":    {1, 3 * time.Second, 330 * time.Second, 6},
 		"two fail as one comes back": {2, 3 * time.Second, time.Millisecond, usualHolds},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -76,5 +101,14 @@ func TestFailuresAreReportedLateOnlyIfTheyLookLikeHandovers(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// A crontab calls "run --election". With shorter gaps, that cannot be told from a crash loop.
+func TestTermsThatAreMinutesApartAreNoFailure(t *testing.T) {
+	r := newRelay(t)
+	for range 2 * manyShortTerms {
+		r.passOn(2*time.Second, 7*time.Minute, "cron")
+		r.want("shard", "")
 	}
 }

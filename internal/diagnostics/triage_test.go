@@ -68,11 +68,14 @@ func TestTruncatedTableKeepsTheWorstErrorsOfEachKindAndAllNotices(t *testing.T) 
 	}
 }
 
-func TestCompletedFailoverIsNoLostLease(t *testing.T) {
+func TestSingleCompletedFailoverIsNoLostLease(t *testing.T) {
 	l := held("leader", time.Second, 9*time.Second, 10*time.Second, 0)
 	l.Election = true
 	if found := Analyze(l, history(nil), &Incidents{Lost: 1}, now); len(found) != 0 {
 		t.Errorf("with a new leader: got %+v", found)
+	}
+	if found := Analyze(l, history(nil), &Incidents{Lost: 2}, now); len(found) != 1 || found[0].Kind != Lost || found[0].NeedsAction() {
+		t.Errorf("after two expiries: got %+v, want a notice", found)
 	}
 	if found := Analyze(&locktable.LockInfo{Name: "leader"}, nil, &Incidents{Lost: 1}, now); len(found) != 1 {
 		t.Errorf("without a new leader: got %+v", found)

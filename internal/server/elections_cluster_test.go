@@ -76,10 +76,7 @@ func TestAllNodesReportFailingLeadersButNoRetiredElection(t *testing.T) {
 		cluster.failTerms("n1", 1)
 		cluster.wantElection(0, true, memberNames...)
 
-		time.Sleep(75 * time.Second)
-		cluster.wantElection(0, false, memberNames...)
-
-		// The replay of the log does not bring the finding back.
+		// The replay of the log is no campaign, so it cannot bring back the finding of a retired election.
 		cluster.restart(memberNames...)
 		time.Sleep(5 * time.Second)
 		cluster.wantElection(0, false, memberNames...)

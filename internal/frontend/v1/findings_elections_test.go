@@ -96,8 +96,12 @@ func (e *election) wantFor(d time.Duration, want bool) {
 	}
 }
 
-// libraryPause is how long the client libraries pause after a term.
-const libraryPause = 3 * time.Second
+const (
+	// libraryPause is how long the client libraries pause after a term.
+	libraryPause = 3 * time.Second
+	// campaignMemory is how long the finding outlasts the last campaign.
+	campaignMemory = 7 * time.Minute
+)
 
 func TestFailingLeadersAreReportedWithoutFlicker(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -128,6 +132,22 @@ func TestFailingLeadersAreReportedWithoutFlicker(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The kubelet doubles its delay up to five minutes, and the application then takes time to start.
+func TestShortTermsLastWhileRestartsBackOff(t *testing.T) {
+	withElection(t, time.Second, func(_ *testing.T, e *election) {
+		const startup = 30 * time.Second
+		e.all.Go(func() {
+			for delay := 10 * time.Second; e.ctx.Err() == nil; delay = min(2*delay, 5*time.Minute) {
+				e.serveTerm(e.ctx)
+				pause(e.ctx, delay+startup)
+			}
+		})
+
+		time.Sleep(8 * time.Minute)
+		e.wantFor(7*time.Minute, true)
+	})
 }
 
 // No campaign has won at once for minutes when the lock first leaves the table.
@@ -168,7 +188,7 @@ func TestShortTermsClearWithAnOrdinaryLock(t *testing.T) {
 		e.wantFor(time.Second, true)
 
 		e.change(func() { e.ordinary = true })
-		time.Sleep(75 * time.Second)
+		time.Sleep(campaignMemory)
 		e.wantFor(20*time.Second, false)
 	})
 }
@@ -181,31 +201,34 @@ func TestRetiredElectionLosesItsFindingOnAnIdleServer(t *testing.T) {
 		e.wantFor(time.Second, true)
 
 		e.retire()
-		time.Sleep(75 * time.Second)
+		time.Sleep(campaignMemory)
 		e.wantFor(5*time.Second, false)
 	})
 }
 
-func TestRollingDeploymentIsNoFailure(t *testing.T) {
+func TestRollingDeploymentsAreNoFailure(t *testing.T) {
 	for name, surge := range map[string]bool{"new replica first": true, "old replica first": false} {
 		t.Run(name, func(t *testing.T) {
 			withElection(t, time.Hour, func(_ *testing.T, e *election) {
-				var old []func()
+				var replicas []func()
 				for range 12 {
-					old = append(old, e.startReplica(libraryPause))
+					replicas = append(replicas, e.startReplica(libraryPause))
 				}
 
-				for _, stop := range old { // the oldest first, so that each of them leads
-					if surge {
-						e.startReplica(libraryPause)
+				for range 3 {
+					for i, stop := range replicas { // the oldest first, so that each of them leads
+						if surge {
+							replicas[i] = e.startReplica(libraryPause)
+						}
+						stop()
+						e.wantFor(2*time.Second, false)
+						if !surge {
+							replicas[i] = e.startReplica(libraryPause)
+						}
 					}
-					stop()
-					e.wantFor(2*time.Second, false)
-					if !surge {
-						e.startReplica(libraryPause)
-					}
+					e.wantFor(15*time.Second, false)
+					time.Sleep(45 * time.Second)
 				}
-				e.wantFor(15*time.Second, false)
 
 				e.retire()
 				e.wantFor(5*time.Second, false)
@@ -214,15 +237,23 @@ func TestRollingDeploymentIsNoFailure(t *testing.T) {
 	}
 }
 
-// Eight hosts call "run --election" from their crontabs, and get the lock in turn.
-func TestCronJobUnderAnElectionIsNoFailure(t *testing.T) {
-	withElection(t, 2*time.Second, func(_ *testing.T, e *election) {
-		for range 6 {
-			for range 8 {
-				e.all.Go(func() { e.serveTerm(e.ctx) })
+// Each deployment stops all replicas, one after the other, and starts the new ones two minutes later.
+func TestDeploymentsWithDowntimeAreNoFailure(t *testing.T) {
+	withElection(t, time.Hour, func(_ *testing.T, e *election) {
+		for range 3 {
+			var replicas []func()
+			for range 12 {
+				replicas = append(replicas, e.startReplica(libraryPause))
 			}
-			e.wantFor(20*time.Second, false)
-			time.Sleep(40 * time.Second)
+			e.wantFor(10*time.Second, false)
+			time.Sleep(time.Minute)
+
+			for _, stop := range replicas {
+				stop()
+				e.wantFor(time.Second, false)
+			}
+			time.Sleep(2 * time.Minute)
+			e.wantFor(time.Second, false)
 		}
 	})
 }

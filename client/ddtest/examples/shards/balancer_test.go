@@ -1,7 +1,11 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"fmt"
+	"io"
+	"net/http"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -17,6 +21,7 @@ const shardCount = 16
 type group struct {
 	t       *testing.T
 	server  *ddtest.Server
+	joined  int
 	leaders [shardCount]atomic.Int32
 }
 
@@ -27,7 +32,9 @@ type replica struct {
 }
 
 func (g *group) join() *replica {
-	dd, err := client.New(g.server.Endpoints(), client.WithHTTPClient(g.server.HTTPClient()))
+	g.joined++
+	owner := client.WithOwner(fmt.Sprint("replica-", g.joined))
+	dd, err := client.New(g.server.Endpoints(), client.WithHTTPClient(g.server.HTTPClient()), owner)
 	if err != nil {
 		g.t.Fatal(err)
 	}
@@ -102,5 +109,45 @@ func TestShardsFollowTheReplicas(t *testing.T) {
 
 		second.stop()
 		g.requireBalance("a shutdown", soon, third)
+	})
+}
+
+// requireNoErrors checks every second, for the given time, that the server reports no error.
+func (g *group) requireNoErrors(duration time.Duration) {
+	g.t.Helper()
+	for range duration / time.Second {
+		time.Sleep(time.Second)
+
+		response, err := g.server.HTTPClient().Get(g.server.Endpoints()[0] + "/v1/findings")
+		if err != nil {
+			g.t.Fatal(err)
+		}
+		body, err := io.ReadAll(response.Body)
+		_ = response.Body.Close()
+		if err != nil || response.StatusCode != http.StatusOK || bytes.Contains(body, []byte(`"severity":"error"`)) {
+			g.t.Fatalf("got the findings %s (%v)", body, err)
+		}
+	}
+}
+
+// Each step moves shards, so most terms are short.
+func TestRollingDeploymentsRaiseNoError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := &group{t: t, server: ddtest.Start(t, ddtest.InMemory())}
+		replicas := []*replica{g.join(), g.join(), g.join()}
+
+		for range 3 {
+			for i, old := range replicas {
+				replicas[i] = g.join()
+				g.requireNoErrors(5 * time.Second)
+				old.stop()
+				g.requireNoErrors(5 * time.Second)
+			}
+		}
+		g.requireBalance("the deployments", 0, replicas...)
+
+		_ = replicas[0].client.Close()
+		g.requireNoErrors(2 * memberTTL)
+		g.requireBalance("a crash", 0, replicas[1:]...)
 	})
 }
