@@ -14,7 +14,7 @@ import (
 // TestDashboardDuringAPartition has promtool evaluate the panels' queries on prepared series.
 func TestDashboardDuringAPartition(t *testing.T) {
 	t.Parallel()
-	selectAll := strings.NewReplacer("$job", ".*", "$instance", ".*", "$__rate_interval", "5m")
+	selectAll := strings.NewReplacer("$job", ".*", "$instance", ".*", "$prefix", ".*", "$__rate_interval", "5m")
 	queries := map[string][]string{} // by the title of the panel
 	for _, panel := range readDashboard(t).Panels {
 		for _, target := range panel.Targets {

@@ -178,6 +178,7 @@ func (c *monitoredCluster) evaluate(p *panel) (map[string]float64, error) {
 		}
 		for _, series := range body.Data.Result {
 			legend := legendLabel.ReplaceAllStringFunc(q.LegendFormat, func(label string) string { return series.Metric[strings.Trim(label, "{}")] })
+			legend = strings.Join(strings.Fields(legend), " ") // as a browser shows it if a label is missing
 			if values[legend], err = strconv.ParseFloat(fmt.Sprint(series.Value[1]), 64); err != nil {
 				return nil, err
 			}

@@ -44,3 +44,14 @@ tests:
       - series: 'doubledutch_prefix_leaders{job="dd", instance="n1", prefix="shop/outbox"}'
         values: 1 0 0 1 0 0 1 0 0 1 0 0 1 0 0 1 0 0 1 0 0 1 0 0 1 0 0 1 0 0 1 0 0
     alert_rule_test: *fires
+
+  - name: staging has a leader, and production has none
+    interval: 15s
+    input_series:
+      - {series: 'doubledutch_prefix_leaders{job="dd", namespace="production", instance="n1", prefix="shop/outbox"}', values: 0x39}
+      - {series: 'doubledutch_prefix_leaders{job="dd", namespace="staging", instance="n2", prefix="shop/outbox"}', values: 1x39}
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: MissingLeader
+        exp_alerts:
+          - exp_labels: {job: dd, namespace: production, prefix: shop/outbox}
