@@ -33,7 +33,7 @@ func TestOverlapIsShownAndSurvivesApply(t *testing.T) {
 	s.client("token", "change", "web", "--keep-old", "2h").as(admin).check(exitcode.OK, "the old secret works until")
 	s.client("token", "show", "web").as(admin).check(exitcode.OK, "the old one until")
 	s.client("token", "show").as(old).check(exitcode.OK, "the old one until")
-	s.client("token", "show", "web").as(admin).check(exitcode.OK, "OLD SECRET IDLE")
+	s.client("token", "show", "web").as(admin).check(exitcode.OK, "OLD SECRET IDLE  at least ")
 	s.client("token", "show", "web").as(admin).check(exitcode.OK, "request from ")
 	s.client("token", "ls").as(admin).check(exitcode.OK, "the old one until")
 
