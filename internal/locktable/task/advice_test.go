@@ -76,7 +76,7 @@ func (m *remedy) lastRetry() (at time.Duration) {
 func (w *world) follow(advice string) {
 	commands, o := advisedCommand.FindAllStringSubmatch(advice, -1), w.oracle
 	if len(commands) == 0 {
-		if !strings.Contains(advice, "Wait for") {
+		if !strings.Contains(advice, "Wait for") && !strings.Contains(advice, "let it finish") {
 			o.fail("this advice has no step: %s", advice)
 		}
 		return
