@@ -1,4 +1,4 @@
-"""The points at which `doubledutch.testing` attaches to every client. They are None otherwise."""
+"""The points at which the pytest plugins attach to every client. They are None otherwise."""
 
 from collections.abc import Callable
 from typing import Any
