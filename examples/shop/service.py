@@ -1,8 +1,12 @@
 """The shop's web service. Every replica takes orders, and one of them numbers the invoices."""
 
 import asyncio
+import logging
+import signal
+import threading
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
+from types import FrameType
 from typing import Annotated
 
 from doubledutch import DoubleDutchError, fence
@@ -19,14 +23,30 @@ IDLE_SECONDS = 0.25
 
 Name = Annotated[str, Path(pattern=r"^[a-z0-9-]{1,64}$")]
 
+log = logging.getLogger(__name__)
 dd = Client()
 pool = AsyncConnectionPool(open=False, kwargs={"options": "-c idle_in_transaction_session_timeout=1min"})
+
+
+def stop_at_sigterm(job: Job) -> None:
+    """Stops the job while the requests drain, because the lifespan ends only after the last request."""
+    loop = asyncio.get_running_loop()
+    stop_server = signal.getsignal(signal.SIGTERM)
+    if not callable(stop_server) or threading.current_thread() is not threading.main_thread():
+        return  # a test has no web server that handles signals
+
+    def handle(signum: int, frame: FrameType | None) -> None:
+        asyncio.run_coroutine_threadsafe(job.stop(), loop)
+        stop_server(signum, frame)
+
+    signal.signal(signal.SIGTERM, handle)
 
 
 @asynccontextmanager
 async def lifespan(app: FastAPI) -> AsyncIterator[None]:
     # At shutdown, the leader finishes its batch and resigns. The pool closes after that.
     async with pool, await dd.lead("shop/invoices", number_invoices) as job:
+        stop_at_sigterm(job)
         app.state.invoicing = job
         yield
 
@@ -37,16 +57,19 @@ app = FastAPI(lifespan=lifespan)
 @app.exception_handler(DoubleDutchError)
 async def try_again(request: Request, error: Exception) -> JSONResponse:
     """Responds if the lock is busy, unavailable or lost. The caller repeats its request."""
-    return JSONResponse({"detail": str(error)}, status_code=503)
+    log.warning("cannot store an order: %s", error)  # it can name internal hosts, so it stays out of the response
+    return JSONResponse({"detail": "The shop is busy. Repeat the request."}, status_code=503)
 
 
 @app.get("/health")
 async def health() -> JSONResponse:
-    """Tells the monitoring what this replica's job is doing. A standby is healthy."""
+    """Tells the monitoring what this replica's job is doing. A standby is healthy.
+
+    The job's last error can contain secrets, so it appears only in the log.
+    """
     job: Job = app.state.invoicing
-    state, error = job.state, job.last_error
-    status = {"state": state} if error is None else {"state": state, "last_error": repr(error)}
-    return JSONResponse({job.name: status}, status_code=503 if state in ("failing", "stopped") else 200)
+    state = job.state
+    return JSONResponse({job.name: {"state": state}}, status_code=503 if state in ("failing", "stopped") else 200)
 
 
 @asynccontextmanager

@@ -36,14 +36,13 @@ def await_invoice(db: psycopg.Connection, order_id: str) -> int:
     pytest.fail(f"the order {order_id} has no invoice")
 
 
-def await_health(shop: TestClient, state: str) -> tuple[int, str]:
-    """Returns the HTTP status and the last error, once the job has this state."""
+def await_health(shop: TestClient, state: str) -> int:
+    """Returns the HTTP status, once the endpoint shows this state and nothing else."""
     deadline = time.monotonic() + 60
     while time.monotonic() < deadline:
         response = shop.get("/health")
-        job = response.json()["shop/invoices"]
-        if job["state"] == state:
-            return response.status_code, job.get("last_error", "")
+        if response.json() == {"shop/invoices": {"state": state}}:
+            return response.status_code
         time.sleep(0.05)
     pytest.fail(f"the job is never {state}")
 
@@ -57,10 +56,8 @@ def test_invoicing_survives_a_lost_lease_and_shows_a_failure(db: psycopg.Connect
 
         shop.put("/customers/alice/orders/second", json={"amount": 12}).raise_for_status()
         assert await_invoice(db, "second") == 2
-        assert await_health(shop, "leading") == (200, "")
+        assert await_health(shop, "leading") == 200
 
         db.execute("ALTER TABLE orders RENAME TO old_orders")
 
-        status, error = await_health(shop, "failing")
-        assert status == 503
-        assert 'relation "orders" does not exist' in error
+        assert await_health(shop, "failing") == 503

@@ -66,20 +66,24 @@ async function addUpSales(): Promise<void> {
 }
 
 const shutdown = Promise.race([once(process, "SIGTERM"), once(process, "SIGINT")]);
-const points = await dd.lead("shop/points", creditPoints);
-const sales = await dd.schedule("shop/daily-sales", addUpSales, { cron: "30 2 * * *" });
-const jobs = [points, sales];
+const jobs = new Map<string, Job>();
 
 // Tells the monitoring what this replica's jobs are doing. A standby is healthy.
+// A job's last error can contain secrets, so it appears only in the log.
 const health = createServer((_, response) => {
-	const isHealthy = jobs.every((job) => job.state !== "failing" && job.state !== "stopped");
-	const status = (job: Job) => ({ state: job.state, last_error: job.lastError?.message });
+	const isHealthy = jobs.size > 0 && jobs.values().every((job) => job.state !== "failing" && job.state !== "stopped");
+	const states = Object.fromEntries(jobs.entries().map(([name, job]) => [name, { state: job.state }]));
 	response.writeHead(isHealthy ? 200 : 503, { "Content-Type": "application/json" });
-	response.end(JSON.stringify({ "shop/points": status(points), "shop/daily-sales": status(sales) }));
+	response.end(JSON.stringify(states));
 }).listen(HEALTH_PORT, "127.0.0.1");
+await once(health, "listening"); // a process that cannot get its port must start no job
+
+const points = await dd.lead("shop/points", creditPoints);
+const sales = await dd.schedule("shop/daily-sales", addUpSales, { cron: "30 2 * * *" });
+jobs.set("shop/points", points).set("shop/daily-sales", sales);
 
 await shutdown;
-await Promise.all(jobs.map((job) => job.stop())); // waits for the batch, and for a running report
+await Promise.all([points.stop(), sales.stop()]); // waits for the batch, and for a running report
 health.close();
 health.closeAllConnections();
 await pool.end();
