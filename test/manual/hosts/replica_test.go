@@ -70,6 +70,13 @@ func (r *replica) count(operation string) int {
 	return r.succeeded[operation]
 }
 
+// hasCalledServer reports whether any of the replica's requests has succeeded.
+func (r *replica) hasCalledServer() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.succeeded) > 0
+}
+
 func (r *replica) isQueued() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -22,7 +21,6 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/support/document"
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 	"github.com/doubledutch-lock/doubledutch/test/support/postgres"
-	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
 const shopReadme = "examples/shop/README.md"
@@ -46,15 +44,20 @@ func TestShop(t *testing.T) {
 		db := postgres.Start(t)
 		testRollingRestart(t, newShop(t, dir, db, environment(db)))
 	})
+	t.Run("resigns while a request drains", func(t *testing.T) {
+		db := postgres.Start(t)
+		testShopDrain(t, newShop(t, dir, db, environment(db)))
+	})
+	t.Run("starts no job without its port", func(t *testing.T) {
+		testStartsNoJobWithoutItsPort(t, harness.Command{Argv: []string{"node", dir + "/worker.ts", takenPort(t)}})
+	})
 }
 
 // installShop copies the example out of the repository, and gives it its Node packages without a registry.
 func installShop(t *testing.T) (dir string) {
 	dir = filepath.Join(copySources(t, "examples/shop"), "examples/shop")
 
-	library := filepath.Join(dir, "node_modules/@doubledutch-lock/client")
-	must(t, os.MkdirAll(library, 0o700))
-	run(t, exec.Command("tar", "-xzf", packTarball(t, prereq.Tool(t, "npm")), "--strip-components=1", "-C", library))
+	unpackNodeClient(t, dir)
 	must(t, os.Symlink(installed(t, "test/manual/transactions/testdata/node/node_modules/pg"), dir+"/node_modules/pg"))
 	return dir
 }
@@ -161,6 +164,21 @@ func (s *shop) stop(t *testing.T, replica shopReplica) {
 		if s.takesPart(t, election, process) {
 			t.Errorf("the process of %s has exited without resigning", election)
 		}
+	}
+}
+
+// testShopDrain sends SIGTERM to the service while it waits for the body of an order.
+func testShopDrain(t *testing.T, s *shop) {
+	const election = "shop/invoices"
+	service := s.deploy(t, 0)[election]
+	beginRequest(t, s.addresses[0], "PUT /customers/alice/orders/first", http.StatusContinue,
+		"Content-Length: 1", "Expect: 100-continue")
+
+	must(t, service.Signal(syscall.SIGTERM))
+
+	harness.Eventually(t, "the service resigns", func() bool { return !s.takesPart(t, election, service) })
+	if service.IsGone() {
+		t.Error("the service has not waited for its request")
 	}
 }
 

@@ -46,23 +46,6 @@ func TestPythonShutdownRecipes(t *testing.T) {
 	}
 }
 
-// testLeaderFinishesItsJob sends SIGTERM to a leader in the middle of a run of its job. It must
-// finish that run, and resign.
-func testLeaderFinishesItsJob(t *testing.T, command harness.Command) {
-	leader := startReplica(t, startServerWithDueRun(t, "shop/report"), command)
-	finish := leader.awaitWork(t)
-	leader.await(t, "it is elected", func() bool { return strings.Contains(leader.output.String(), "leading") })
-
-	must(t, leader.Signal(syscall.SIGTERM))
-	finish()
-	harness.Eventually(t, "the leader exits", leader.IsGone)
-
-	if runs := leader.count("complete"); runs != 1 {
-		t.Errorf("the leader has completed %d runs, want 1", runs)
-	}
-	checkReleasedOnce(t, leader)
-}
-
 // pythonRecipe returns the command that runs a recipe with the client's sources.
 func pythonRecipe(t *testing.T, page, mark string) harness.Command {
 	dir := copyApplication(t, "python/wsgi")

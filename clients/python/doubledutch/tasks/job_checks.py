@@ -71,14 +71,14 @@ def check_process() -> None:
     if _is_importing_main():
         _warn_of_import()
 
+    fix = "run it in a process of its own, beside the web server"
     if _is_gunicorn_master():
-        raise RuntimeError("a job cannot run in gunicorn's master process: start it in the hook post_worker_init")
+        raise RuntimeError(f"a job cannot run in gunicorn's master process: {fix}")
 
     uwsgi: Any = sys.modules.get("uwsgi")
     if not hasattr(uwsgi, "masterpid"):
         return
 
-    fix = "set lazy-apps and enable-threads"
     if uwsgi.masterpid() == os.getpid():
         raise RuntimeError(f"a job cannot run in uWSGI's master process: {fix}")
     if not getattr(uwsgi, "has_threads", False):

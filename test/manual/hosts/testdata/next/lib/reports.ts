@@ -1,0 +1,3 @@
+export async function sendReport(): Promise<void> {
+	await fetch(process.env.WORK_URL!);
+}
