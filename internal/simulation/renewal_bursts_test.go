@@ -35,12 +35,43 @@ func farApart(o *options) {
 type burst struct {
 	at             *machine
 	requests, size int
+	// next is the node to which the keeper moves if it leaves the first, or nil if it knows no other.
+	next *machine
+}
+
+// keeper is what the requests of a burst share: their node, and the libraries' rule for leaving it.
+type keeper struct {
+	mu        sync.Mutex // guards the fields below
+	at, next  *machine
+	renewedAt time.Time
+}
+
+func (k *keeper) node() *machine {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.at
+}
+
+func (k *keeper) noteRenewal() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.renewedAt = time.Now()
+}
+
+// judge leaves the node of a request that has failed or is late, unless something was renewed meanwhile.
+func (k *keeper) judge(sent time.Time) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.next != nil && k.renewedAt.Before(sent) {
+		k.at = k.next
+	}
 }
 
 // start sends the requests, and returns a function that reports whether all have ended.
 func (b burst) start(w *world) (hasEnded func() bool) {
 	var open, expired atomic.Int64
 	open.Store(int64(b.requests))
+	shared := &keeper{at: b.at, next: b.next}
 	for request := range b.requests {
 		// The leases do not exist, which costs the log the same and saves acquiring them.
 		renewals := make([]*command.Command, b.size)
@@ -51,7 +82,7 @@ func (b burst) start(w *world) (hasEnded func() bool) {
 
 		w.closing.Go(func() {
 			defer open.Add(-1)
-			if !w.renewLikeKeeper(b.at, renewals) && expired.Add(1) == 1 {
+			if !w.renewLikeKeeper(shared, renewals) && expired.Add(1) == 1 {
 				w.violated("L2", "%s has not renewed the leases of a burst within %v", b.at.name, burstDeadline)
 			}
 		})
@@ -61,7 +92,7 @@ func (b burst) start(w *world) (hasEnded func() bool) {
 
 // renewLikeKeeper sends the renewals again when they fail or are late, and reports whether one of the
 // requests has succeeded within burstDeadline.
-func (w *world) renewLikeKeeper(m *machine, renewals []*command.Command) bool {
+func (w *world) renewLikeKeeper(k *keeper, renewals []*command.Command) bool {
 	ctx, cancel := within(burstDeadline)
 	defer cancel()
 	results := make(chan error)
@@ -74,7 +105,7 @@ func (w *world) renewLikeKeeper(m *machine, renewals []*command.Command) bool {
 			due.Reset(keeperPatience)
 			w.closing.Go(func() {
 				select {
-				case results <- w.renewAll(m, renewals).err:
+				case results <- w.renewOnce(k, renewals):
 				case <-ctx.Done():
 				}
 			})
@@ -88,6 +119,22 @@ func (w *world) renewLikeKeeper(m *machine, renewals []*command.Command) bool {
 			return false
 		}
 	}
+}
+
+// renewOnce sends one request to the keeper's node, and judges that node by it at most once.
+func (w *world) renewOnce(k *keeper, renewals []*command.Command) error {
+	sent := time.Now()
+	late := time.AfterFunc(keeperPatience, func() { k.judge(sent) })
+	err := w.renewAll(k.node(), renewals).err
+
+	isInTime := late.Stop()
+	switch {
+	case err == nil:
+		k.noteRenewal()
+	case isInTime:
+		k.judge(sent)
+	}
+	return err
 }
 
 // renewAll is POST /v1/renew, which fails if any element does, and continues if its client has gone.
@@ -220,6 +267,28 @@ func TestBurstOfRenewalsDelaysNoBystander(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The follower forwards 340 renewals a second, which is too few, but is never silent for a keeper's
+// patience. A small client that knows no other node must not pay for the large one's departure.
+func TestLargeClientLeavesSlowFollower(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates thousands of renewals")
+	}
+	const slowRoundTrip = 1500 * time.Millisecond
+	runTrioWith(t, acrossRegions, func(c trio) {
+		small := c.newBystander(c.first, 0, 3)
+		small.limit = 4 * slowRoundTrip
+		heal := c.moveAway(c.first, slowRoundTrip)
+
+		hasEnded := burst{at: c.first, next: c.second, requests: 18, size: 450}.start(c.world)
+		small.renewUntil(hasEnded)
+		awaitEnd(hasEnded)
+
+		heal()
+		c.expectRecovery(c.machines...)
+		c.expectNoElection()
+	})
 }
 
 // Single renewals do not take turns, so these do stall the log. Their retries must not keep it stalled.

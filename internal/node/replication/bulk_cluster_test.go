@@ -70,7 +70,7 @@ func TestAccessChangeRejectsWaitingBulkRequests(t *testing.T) {
 
 		rejected := 0
 		for range 6 {
-			if err := Receive(t, errs); errors.Is(err, node.ErrUnavailable) && !errors.Is(err, node.ErrUnknown) {
+			if err := Receive(t, errs); errors.Is(err, node.ErrOverloaded) && !errors.Is(err, node.ErrUnknown) {
 				rejected++
 			}
 		}

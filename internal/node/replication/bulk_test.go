@@ -259,6 +259,53 @@ func TestBulkRequestTimesOutWithoutStall(t *testing.T) {
 	})
 }
 
+// timeOutBulkRequest returns a full queue in which a request of 450 renewals has just timed out.
+func timeOutBulkRequest(t *testing.T, isLeader bool) *queue {
+	t.Helper()
+	q := newQueue()
+	q.isLeader = func() bool { return isLeader }
+	putRenewals(q, 1, maxBatch)
+	late := putRenewals(q, 1, 450)[0]
+
+	time.Sleep(maxBulkWait)
+	q.expireWaiting(q.now())
+	assertRejected(t, late, errNoTurn)
+	return q
+}
+
+func TestFollowerRejectsLargeRetriesAfterTimeout(t *testing.T) {
+	for name, test := range map[string]struct {
+		isLeader, hasRoom bool
+		after             time.Duration
+		size              int
+		isRejected        bool
+	}{
+		"the retry":         {size: 450, after: rejectRetriesFor - 1, isRejected: true},
+		"a larger request":  {size: 1000, isRejected: true},
+		"a smaller request": {size: 100},
+		"a later retry":     {size: 450, after: rejectRetriesFor},
+		"a retry with room": {size: 450, hasRoom: true},
+		"at the leader":     {size: 450, isLeader: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				q := timeOutBulkRequest(t, test.isLeader)
+				if test.hasRoom {
+					drain(t, q)
+				}
+				time.Sleep(test.after)
+
+				next := putRenewals(q, 1, test.size)[0]
+				if test.isRejected {
+					assertRejected(t, next, nodeerr.ErrOverloaded)
+				} else {
+					batchesUntil(t, q, next)
+				}
+			})
+		})
+	}
+}
+
 func TestStallRejectsAllWaitingBulkRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQueue()
