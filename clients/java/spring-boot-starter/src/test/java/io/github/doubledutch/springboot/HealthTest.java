@@ -13,16 +13,21 @@ import org.junit.jupiter.api.Test;
 import org.springframework.boot.health.contributor.Health;
 import org.springframework.boot.health.contributor.HealthIndicator;
 import org.springframework.boot.health.contributor.Status;
+import org.springframework.boot.test.context.runner.ApplicationContextRunner;
 
 class HealthTest {
 	@AutoClose
 	private final TestServer server = TestServer.start();
 
+	private ApplicationContextRunner withIndicator() {
+		return runner(server.url()).withPropertyValues("management.health.doubledutch.enabled=true");
+	}
+
 	@Test
 	void failingJobLeavesItUp() {
 		Health want = Health.up().withDetail("jobs", Map.of("outbox", "leading", "report", "failing")).build();
 
-		runner(server.url())
+		withIndicator()
 				.withInitializer(leader("outbox", (_, stop) -> stop.await()))
 				.withInitializer(scheduled("report", () -> {
 					throw new IllegalStateException("the printer is on fire");
@@ -35,7 +40,7 @@ class HealthTest {
 	void applicationStartsDuringAnOutageAndIsDownUntilItEnds() {
 		server.kill(0);
 
-		runner(server.url()).withInitializer(scheduled("report", () -> {})).run(context -> {
+		withIndicator().withInitializer(scheduled("report", () -> {})).run(context -> {
 			HealthIndicator indicator = context.getBean(HealthIndicator.class);
 			Health health = indicator.health();
 			assertThat(health.getStatus()).isEqualTo(Status.DOWN);
@@ -48,16 +53,15 @@ class HealthTest {
 	}
 
 	@Test
-	void canBeDisabled() {
-		runner(server.url()).withPropertyValues("management.health.doubledutch.enabled=false")
-				.run(context -> assertThat(context).doesNotHaveBean(HealthIndicator.class));
+	void isOffByDefault() {
+		runner(server.url()).run(context -> assertThat(context).doesNotHaveBean(HealthIndicator.class));
 	}
 
 	@Test
 	void yieldsToTheApplicationsIndicator() {
 		HealthIndicator own = () -> Health.unknown().build();
 
-		runner(server.url()).withBean("doubledutchHealthIndicator", HealthIndicator.class, () -> own)
+		withIndicator().withBean("doubledutchHealthIndicator", HealthIndicator.class, () -> own)
 				.run(context -> assertThat(context).getBean(HealthIndicator.class).isSameAs(own));
 	}
 }
