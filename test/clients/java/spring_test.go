@@ -5,6 +5,7 @@ package java
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -36,8 +37,13 @@ func loggedAt(t *testing.T, text string, logs ...*harness.Output) (times []time.
 	return times
 }
 
+var balanceLine = regexp.MustCompile(`the balance is \d+\n`)
+
+func loggedBalances(log *harness.Output) []string { return balanceLine.FindAllString(log.String(), -1) }
+
 // testSpringBootExample builds examples/spring-boot outside the repository, where it has neither
-// Actuator nor a tracer. It kills an instance that is running both jobs, and another must take over.
+// Actuator nor a tracer. Two instances must lose no deposit. It then kills the one that is running both
+// jobs, and the other must take over.
 func testSpringBootExample(t *testing.T, w *workspace) {
 	installStarter := []string{"-Pspring-boot", "--projects", "spring-boot-starter", "--also-make", "install"}
 	if output, err := w.maven(t, filepath.Join(w.clone(), "clients", "java"), installStarter...); err != nil {
@@ -56,7 +62,8 @@ func testSpringBootExample(t *testing.T, w *workspace) {
 		return harness.Background(t, harness.Command{
 			Argv: []string{
 				"java", "-XX:TieredStopAtLevel=1", "-jar", filepath.Join(home, "target", "jobs-1.jar"),
-				"--invoices.duration=" + invoicesDuration,
+				"--invoices.duration=" + invoicesDuration, "--deposits.interval=50ms",
+				"--spring.datasource.url=jdbc:sqlite:" + filepath.Join(home, "accounts.db"),
 			},
 			Env: []string{"DOUBLEDUTCH_SERVER=http://" + server.Address},
 		})
@@ -74,6 +81,13 @@ func testSpringBootExample(t *testing.T, w *workspace) {
 	awaitLine(survivorLog, "Started Jobs")
 	if log := survivorLog.String(); strings.Contains(log, "fencing token") {
 		t.Errorf("both instances are running a job:\n%s", log)
+	}
+
+	harness.EventuallyWithin(t, hang, "both instances deposit", func() bool { return len(loggedBalances(survivorLog)) >= 20 })
+	balances := slices.Concat(loggedBalances(victimLog), loggedBalances(survivorLog))
+	slices.Sort(balances)
+	if unique := slices.Compact(slices.Clone(balances)); len(unique) < len(balances) {
+		t.Errorf("two deposits have stored the same balance: %q", balances)
 	}
 
 	if err := victim.Signal(syscall.SIGKILL); err != nil {
