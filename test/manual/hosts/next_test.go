@@ -48,7 +48,7 @@ func TestNext(t *testing.T) {
 func installNextApplication(t *testing.T) (dir string) {
 	const sources = "test/manual/hosts/testdata/next"
 
-	dir = filepath.Join(copySources(t, sources), sources)
+	dir = filepath.Join(harness.CopySources(t, sources), sources)
 	run(t, exec.Command("cp", "--archive", installed(t, sources+"/node_modules"), dir))
 	unpackNodeClient(t, dir)
 

@@ -55,7 +55,7 @@ func TestShop(t *testing.T) {
 
 // installShop copies the example out of the repository, and gives it its Node packages without a registry.
 func installShop(t *testing.T) (dir string) {
-	dir = filepath.Join(copySources(t, "examples/shop"), "examples/shop")
+	dir = filepath.Join(harness.CopySources(t, "examples/shop"), "examples/shop")
 
 	unpackNodeClient(t, dir)
 	must(t, os.Symlink(installed(t, "test/manual/transactions/testdata/node/node_modules/pg"), dir+"/node_modules/pg"))

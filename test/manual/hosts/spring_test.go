@@ -22,7 +22,7 @@ func TestSpringBootIsReplacedDuringARun(t *testing.T) {
 
 	dir := copyApplication(t, "spring")
 	saveExample(t, frameworksPage, "spring", dir+"/Jobs.java")
-	classpath := dir + ":" + packStarter(t) + ":" + string(springJars)
+	classpath := dir + ":" + drivers.BuildStarter(t) + ":" + string(springJars)
 	run(t, exec.Command(javac, "-cp", classpath, dir+"/Main.java"))
 
 	application := func(settings ...string) harness.Command {
@@ -70,13 +70,4 @@ func TestJavaShutdownRecipe(t *testing.T) {
 	testShutdownRecipe(t, harness.Command{
 		Argv: []string{prereq.Tool(t, "java"), "-XX:TieredStopAtLevel=1", "-cp", dir, "Worker"},
 	})
-}
-
-// packStarter builds the jars of the starter and the client, and returns them as a class path.
-func packStarter(t *testing.T) string {
-	modules := copySources(t, "clients/java") + "/clients/java"
-
-	run(t, exec.Command(prereq.Tool(t, "mvn"), "--batch-mode", "--quiet", "--file", modules,
-		"-Pspring-boot", "--projects", "spring-boot-starter", "--also-make", "package"))
-	return onlyMatch(t, modules+"/client/target/*.jar") + ":" + onlyMatch(t, modules+"/spring-boot-starter/target/*.jar")
 }

@@ -73,11 +73,23 @@ func (app *application) incrementUntil(t *testing.T, pattern string) (paused inc
 	return paused, resume
 }
 
+// breakLock force-releases the lock, which passes on at once.
 func (app *application) breakLock(t *testing.T) {
+	t.Helper()
+	app.forceRelease(t, "reason=paused&now=true")
+}
+
+// stopHolder force-releases the lock, which passes on when its holder has stopped.
+func (app *application) stopHolder(t *testing.T) {
+	t.Helper()
+	app.forceRelease(t, "reason=paused")
+}
+
+func (app *application) forceRelease(t *testing.T, query string) {
 	t.Helper()
 	_, err := app.operator.Call(t.Context(), client.Request{
 		Method: http.MethodDelete,
-		Path:   "/v1/locks/counter/holders?reason=paused&now=true",
+		Path:   "/v1/locks/counter/holders?" + query,
 	})
 	must(t, err)
 }

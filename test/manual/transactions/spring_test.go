@@ -14,16 +14,34 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
+// The files with the class paths of Spring Boot.
+const (
+	springJars        = "bin/frameworks/classpath"
+	springJarsWithJPA = "bin/frameworks/classpath-jpa"
+)
+
 // compileSpring compiles a main class in dir with the Java client, and returns its command line.
 func compileSpring(t *testing.T, dir, mainClass string) []string {
-	javac := prereq.Tool(t, "javac")
-	jars, err := os.ReadFile(installed(t, "bin/frameworks/classpath"))
-	must(t, err)
-	classpath := dir + ":" + string(jars)
-
+	prereq.Tool(t, "javac")
 	must(t, drivers.CompileJava(dir))
-	run(t, exec.Command(javac, "-cp", classpath, dir+"/"+mainClass+".java"))
+	return compileMain(t, dir, mainClass, readClasspath(t, springJars))
+}
+
+// compileWithStarter is like compileSpring, with the starter and the jars that a file lists.
+func compileWithStarter(t *testing.T, dir, mainClass, jarsFile string) []string {
+	return compileMain(t, dir, mainClass, readClasspath(t, jarsFile)+":"+drivers.BuildStarter(t))
+}
+
+func compileMain(t *testing.T, dir, mainClass, jars string) []string {
+	classpath := dir + ":" + jars
+	run(t, exec.Command(prereq.Tool(t, "javac"), "-cp", classpath, dir+"/"+mainClass+".java"))
 	return []string{"java", "-cp", classpath, mainClass}
+}
+
+func readClasspath(t *testing.T, file string) string {
+	jars, err := os.ReadFile(installed(t, file))
+	must(t, err)
+	return string(jars)
 }
 
 func TestSpringLosesNoUpdateToALockInsideATransaction(t *testing.T) {
@@ -33,8 +51,7 @@ func TestSpringLosesNoUpdateToALockInsideATransaction(t *testing.T) {
 
 // runSpringTests runs a class with the given number of JUnit tests, and returns the writes that they have
 // committed.
-func runSpringTests(t *testing.T, class string, count int) (writes string) {
-	argv := compileSpring(t, stacks["spring"].assemble(t), class)
+func runSpringTests(t *testing.T, argv []string, count int) (writes string) {
 	db := startPostgres(t)
 	db.reset(t)
 	proxy := startProxy(t, db.socket())
@@ -52,13 +69,22 @@ func runSpringTests(t *testing.T, class string, count int) (writes string) {
 }
 
 func TestSpringApplicationPassesItsOwnTests(t *testing.T) {
-	if got := runSpringTests(t, "ApplicationTests", 2); got != "" {
+	argv := compileSpring(t, stacks["spring"].assemble(t), "ApplicationTests")
+	if got := runSpringTests(t, argv, 2); got != "" {
 		t.Errorf("got the writes %q, want Spring to roll back those of its tests", got)
 	}
 }
 
 func TestSpringLosesNoUpdateToALockInAListener(t *testing.T) {
-	if got := runSpringTests(t, "ListenerTests", 5); got != "1 2 3" {
+	argv := compileSpring(t, stacks["spring"].assemble(t), "ListenerTests")
+	if got := runSpringTests(t, argv, 5); got != "1 2 3" {
 		t.Errorf("got the writes %q, want one from each of the three tests that may lock", got)
+	}
+}
+
+func TestSpringAnnotationRejectsOpenInView(t *testing.T) {
+	argv := compileWithStarter(t, stacks["spring jpa"].assemble(t), "OpenInViewTests", springJarsWithJPA)
+	if got := runSpringTests(t, argv, 3); got != "1" {
+		t.Errorf("got the writes %q, want one from the application without open-in-view", got)
 	}
 }

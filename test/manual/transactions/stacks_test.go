@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -78,6 +79,17 @@ var stacks = map[string]stack{
 		build:   buildSpring,
 		cases:   fenceCases,
 	},
+	"spring annotation": {
+		sources: "spring",
+		blocks:  []block{{guide, "spring annotation", "CounterService.java"}},
+		build:   buildSpringWithStarter,
+		cases:   slices.Concat(fenceCases, commitCases),
+	},
+	"spring jpa": {
+		sources: "spring",
+		build:   buildSpringWithJPA,
+		cases:   slices.Concat(fenceCases, commitCases),
+	},
 	"pg": {
 		sources: "node",
 		blocks:  []block{{guide, "pg", "example.ts"}},
@@ -118,6 +130,14 @@ func buildRails(t *testing.T, dir string) []string {
 }
 
 func buildSpring(t *testing.T, dir string) []string { return compileSpring(t, dir, "Main") }
+
+func buildSpringWithStarter(t *testing.T, dir string) []string {
+	return compileWithStarter(t, dir, "Main", springJars)
+}
+
+func buildSpringWithJPA(t *testing.T, dir string) []string {
+	return compileWithStarter(t, dir, "JpaMain", springJarsWithJPA)
+}
 
 func buildNode(t *testing.T, dir string) []string {
 	installed(t, "test/manual/transactions/testdata/node/node_modules/pg")

@@ -20,7 +20,7 @@ import (
 const (
 	firstStatement  = `doubledutch_fence|counter`
 	beginStatement  = `(?i)\bBEGIN\b`
-	writeStatement  = `UPDATE "?counter`
+	writeStatement  = `(?i)UPDATE "?counter`
 	commitStatement = `(?i)\bCOMMIT\b`
 )
 
@@ -40,6 +40,12 @@ var fenceCases = []testCase{
 	{"a holder that lost its lease before it began writes nothing", testLossBeforeFirstStatement},
 	{"a holder that lost its lease after it read overwrites nothing", testLossBeforeWrite},
 	{"ending the connection of a frozen holder fails only its call", testFrozenHolder},
+}
+
+// commitCases apply to the examples that ask the server before they commit.
+var commitCases = []testCase{
+	{"a holder that was told to stop before its commit rolls back", testStopBeforeCommit},
+	{"a holder that lost its lock before its commit rolls back", testLossBeforeCommit},
 }
 
 var serverProgram string
@@ -143,6 +149,31 @@ func testLossBeforeWrite(t *testing.T, app *application) {
 	// The stale holder either commits first, or notices the loss and rolls back.
 	if got := app.db.writes(t); got != "1 2" && got != "1" {
 		t.Errorf("got the writes %q, so one holder overwrote the other", got)
+	}
+}
+
+func testStopBeforeCommit(t *testing.T, app *application) { testRollback(t, app, app.stopHolder) }
+
+func testLossBeforeCommit(t *testing.T, app *application) { testRollback(t, app, app.breakLock) }
+
+// testRollback ends a lease during its transaction. No newer holder comes, so the fence lets the
+// transaction pass.
+func testRollback(t *testing.T, app *application, endLease func(*testing.T)) {
+	stale, resume := app.incrementUntil(t, firstStatement)
+	endLease(t)
+
+	resume()
+	if err := stale.wait(t); err == nil || !strings.Contains(err.Error(), "LeaseLost") {
+		t.Errorf("the stale holder got %v, want a lost lease", err)
+	}
+	if got := app.db.writes(t); got != "" {
+		t.Errorf("got the writes %q, want none", got)
+	}
+
+	// The rollback must have left the connection, the fence and the lock usable.
+	must(t, app.increment().wait(t))
+	if got := app.db.writes(t); got != "1" {
+		t.Errorf("got the writes %q, want only the next holder's", got)
 	}
 }
 

@@ -145,6 +145,6 @@ public class ListenerTests {
 	}
 
 	public static void main(String[] args) {
-		ApplicationTests.runAndExit(ListenerTests.class);
+		JUnit.runAndExit(ListenerTests.class);
 	}
 }

@@ -33,4 +33,16 @@
 			<artifactId>postgresql</artifactId>
 		</dependency>
 	</dependencies>
+	<profiles>
+		<profile>
+			<!-- Hibernate would replace the transaction manager of the other applications. -->
+			<id>jpa</id>
+			<dependencies>
+				<dependency>
+					<groupId>org.springframework.boot</groupId>
+					<artifactId>spring-boot-starter-data-jpa</artifactId>
+				</dependency>
+			</dependencies>
+		</profile>
+	</profiles>
 </project>
