@@ -37,6 +37,14 @@ func TestSpringBootIsReplacedDuringARun(t *testing.T) {
 	t.Run("with a web server", func(t *testing.T) {
 		testTomcatDrainsDuringARun(t, application("--server.address=127.0.0.1", "--server.port=0"))
 	})
+
+	webHostWith := func(profile string) webHost {
+		return func(address string) harness.Command {
+			return application("--server.address=127.0.0.1", "--server.port="+portOf(t, address), "--spring.profiles.active="+profile)
+		}
+	}
+	t.Run("drains", func(t *testing.T) { testDrainWithLeader(t, webHostWith("default")) })
+	t.Run("drains with its own life cycle", func(t *testing.T) { testDrainWithLeader(t, webHostWith("own-lifecycle")) })
 }
 
 // testTomcatDrainsDuringARun checks that the web server's shutdown does not wait for the job, which

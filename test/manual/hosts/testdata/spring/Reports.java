@@ -29,6 +29,11 @@ public class Reports implements AutoCloseable {
 		hasPublished.countDown();
 		if (!event.isReceived().get()) throw new IllegalStateException("the job's event has reached no listener");
 
+		work();
+	}
+
+	/** The part of {@link #send} that needs no listener. */
+	void work() throws IOException, InterruptedException {
 		HttpRequest work = HttpRequest.newBuilder(URI.create(System.getenv("WORK_URL"))).build();
 		HttpClient.newHttpClient().send(work, BodyHandlers.discarding());
 
