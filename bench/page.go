@@ -115,8 +115,12 @@ func (m machine) describe(p printer, version, date string) {
 	p("The load average before the run was %.1f. Appending and syncing 4 KiB took %.0f µs.", m.Load, m.SyncUS)
 }
 
-// headlineSystems are the rows of the README's table.
-var headlineSystems = []string{productionName, etcdName, etcdLeaderName, singleServerName, durableRedisName}
+// headlinePairs are the rows of the README's table. Both systems of a pair are equally durable.
+var headlinePairs = []struct{ ours, theirs string }{
+	{productionName, etcdName},
+	{productionName, etcdLeaderName},
+	{singleServerName, durableRedisName},
+}
 
 func (r *results) hasHeadline() bool {
 	return r.hasCycles(productionName) && r.hasCycles(etcdName)
@@ -126,16 +130,21 @@ func (r *results) hasCycles(system string) bool {
 	return len(r.system(system).cycles(compared, perSecond)) > 0
 }
 
-// headline returns the generated section of the README.
+// headline returns the generated section of the README. It has ratios instead of rates, because the
+// machine's speed changes so much between rounds that the medians of two rates mislead.
 func (r *results) headline() string {
 	var b strings.Builder
 	p := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, format+"\n", args...) }
-	p("Acquire/release cycles with %d clients, each system through its own Go client, on %d cores that the clients and all nodes share. The figures are", compared, r.Machine.Cores)
-	p("medians of %d runs, with their range ([method and full results](%s)):\n", r.Rounds, pagePath)
-	p("| System | Cycles/s | Server CPU per cycle, µs |\n|---|---|---|")
-	for _, name := range headlineSystems {
-		if s := r.system(name); r.hasCycles(name) {
-			p("| %s | %s | %s |", s.title(), s.cycles(compared, perSecond).withRange(), s.cycles(compared, serverCPU).withRange())
+	p("Acquire/release cycles with %d clients, each system through its own Go client, on %d cores that the clients and all nodes share. Each ratio divides DoubleDutch's figure", compared, r.Machine.Cores)
+	p("by the other system's in the same round. The table has the median of %d rounds, and their range ([rates, method and full results](%s)):\n", r.Rounds, pagePath)
+
+	p("| System | Compared with | Ratio of cycles/s | Ratio of server CPU per cycle |\n|---|---|---|---|")
+	for _, pair := range headlinePairs {
+		ours, theirs := r.system(pair.ours), r.system(pair.theirs)
+		throughput := ratiosByRound(ours.cycles(compared, perSecond), theirs.cycles(compared, perSecond))
+		cpu := ratiosByRound(ours.cycles(compared, serverCPU), theirs.cycles(compared, serverCPU))
+		if len(throughput) > 0 {
+			p("| %s | %s | %s | %s |", pair.ours, pair.theirs, throughput.withRange(), cpu.withRange())
 		}
 	}
 	return b.String()

@@ -60,6 +60,23 @@ func TestPageShowsMeasurements(t *testing.T) {
 	}
 }
 
+// The medians of these rates would suggest a ratio of 2.
+func TestHeadlineComparesRoundByRound(t *testing.T) {
+	measured := func(name string, rates ...float64) *systemResult {
+		result := &systemResult{System: &System{Name: name}}
+		for _, rate := range rates {
+			result.Cycles = append(result.Cycles, cycleRun{Clients: compared, PerSecond: rate, ServerCPU: 1e6 / rate})
+		}
+		return result
+	}
+	r := &results{Systems: []*systemResult{measured(productionName, 400, 600, 1600), measured(etcdName, 100, 300, 400)}}
+
+	const want = "| DoubleDutch, three nodes with TLS | etcd, three nodes with TLS | 4.00 (2.00–4.00) | 0.25 (0.25–0.50) |\n"
+	if got := r.headline(); !strings.HasSuffix(got, want) {
+		t.Errorf("got\n%s\nwant the last row %q", got, want)
+	}
+}
+
 func TestThroughputIsComparedRoundByRound(t *testing.T) {
 	if got, want := ratiosByRound(figures{900, 600, 300}, figures{300, 100}), (figures{3, 6}); !slices.Equal(got, want) {
 		t.Errorf("got ratios %v, want %v", got, want)
@@ -228,7 +245,7 @@ func TestRenderRewritesPageAndPlots(t *testing.T) {
 		t.Errorf("got error %v and page:\n%s", err, page)
 	}
 	readme, err := os.ReadFile(dir + "/README.md")
-	if err != nil || !strings.Contains(string(readme), "| etcd, three nodes with TLS | 21,334 (21,333–21,335) | 22.0 (22.0–22.0) |") {
+	if err != nil || !strings.Contains(string(readme), "| etcd, three nodes with TLS | 3.00 (3.00–3.00) | 0.91 (0.91–0.91) |") {
 		t.Errorf("got error %v and README:\n%s", err, readme)
 	}
 	for name, svg := range sample().plots() {
