@@ -5,6 +5,7 @@ package run
 import (
 	"context"
 	"errors"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -203,4 +204,16 @@ func TestScheduledJobReportsItsBusyLock(t *testing.T) {
 	defer hold(t, address, "job")()
 	runScript(t, address, "job --every 87600h --if-busy=skip", "echo started").wantExit(0, "")
 	runScript(t, address, "other", program+" task history job").wantOutput(0, "could not start: the lock is held")
+}
+
+func TestSkippedCallLeavesTheLastAttemptAlone(t *testing.T) {
+	t.Parallel()
+	_, address := serve(t, "127.0.0.1:0")
+	runScript(t, address, "db --once job --owner worker", "exit 3").wantExit(3, "")
+	defer hold(t, address, "db")()
+
+	runScript(t, address, "db --once job --if-busy=skip --owner idle-host", "echo started").wantExit(0, "")
+	if shown, _ := command(t, address, 0, "task", "show", "job"); !strings.Contains(shown, "run by worker") {
+		t.Errorf("task show prints:\n%s", shown)
+	}
 }
