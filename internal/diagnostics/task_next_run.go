@@ -36,6 +36,29 @@ func (c *TaskClock) NextRun(report *task.Report) (next time.Time, found bool) {
 	return next, found
 }
 
+// NextAttempt returns when the next attempt of a task can start, which is in the past while it waits.
+// found is false if none can follow. nextRun is the result of NextRun, or zero, and claimable is
+// report.ClaimableAt by the wall clock.
+//
+// A retry can precede the next scheduled run, but never postpones it.
+func (c *TaskClock) NextAttempt(report *task.Report, nextRun, claimable time.Time) (next time.Time, found bool) {
+	switch {
+	case report.Status == task.Running:
+		return nextRun, !nextRun.IsZero()
+	case report.Requested:
+		return c.now, true
+	case len(report.Schedules) == 0:
+		return claimable, report.Status == task.Open
+	}
+
+	run, hasEntry := c.CurrentRun(report)
+	awaitsRetry := report.Status == task.Open && hasEntry && run.Outcome == task.RunOpen && run.Attempts > 0
+	if awaitsRetry && claimable.UnixNano() < windowEnd(&report.Schedules[0], &run) {
+		return claimable, true
+	}
+	return nextRun, !nextRun.IsZero()
+}
+
 // hasStartedOrEnded reports whether the run of a scheduled time has had an attempt, or has been
 // skipped or settled without one.
 func hasStartedOrEnded(report *task.Report, scheduled int64) bool {

@@ -91,7 +91,7 @@ func (s *inventory) watch(paths ...string) {
 
 // These fields change with time. A timestamp does because cluster time stops during an election.
 var timeDependent = strings.Fields(`since started ended last_success remembered_since held_for expires_in renewed_ago
-	waited gives_up_in blocked_for claimable_in forgotten_in due_in`)
+	waited gives_up_in blocked_for claimable_in next_attempt forgotten_in due_in`)
 
 // These fields are estimates and advice, which also come and go with time.
 var transient = strings.Fields("attention expected_wait")

@@ -19,7 +19,7 @@ func show(t *testing.T, fields string) (output string) {
 
 	synctest.Test(t, func(t *testing.T) {
 		var printed strings.Builder
-		if err := printTask(&printed, &task, ""); err != nil {
+		if err := printTask(&printed, &task); err != nil {
 			t.Fatal(err)
 		}
 		for line := range strings.Lines(printed.String()) {
@@ -57,7 +57,7 @@ func TestShowNamesTheZoneOfTheNextRun(t *testing.T) {
 	} {
 		time.Local = c.zone
 		want := "NEXT RUN " + c.want + "\n"
-		if got := show(t, `"next_run":"`+c.nextRun+`"`); !strings.HasSuffix(got, want) {
+		if got := show(t, `"next_attempt":"`+c.nextRun+`"`); !strings.HasSuffix(got, want) {
 			t.Errorf("got %q, want the end %q", got, want)
 		}
 	}

@@ -66,7 +66,8 @@ func (j *job) wantBlocked() {
 	if !strings.Contains(texts, lockIsHeld) || strings.Contains(texts, "is retrying") {
 		j.Errorf("the findings say %q", texts)
 	}
-	if !strings.Contains(advice, "doubledutch break") || strings.Contains(advice, "task settle") {
+	if !strings.Contains(advice, "doubledutch break") || !strings.Contains(advice, "task settle t done --token") ||
+		strings.Contains(advice, "task settle t retry") {
 		j.Errorf("the advice is %q", advice)
 	}
 }
