@@ -10,6 +10,22 @@ const responseTimeout = 30000;
 export class FinalError extends Error {}
 
 /**
+ * An action has not been sent, because the user must read a warning first. The dialog adds a
+ * checkbox named "confirmed", which a second Enter or click cannot check by accident.
+ */
+export class Warning extends Error {
+  /**
+   * @param {string} message
+   * @param {string} label of the checkbox
+   * @param {string} subject the value of the checkbox, which identifies what the user confirms
+   */
+  constructor(message, label, subject) {
+    super(message);
+    this.checkbox = checkbox("confirmed", label, subject);
+  }
+}
+
+/**
  * @typedef {object} Action
  * @property {string} title
  * @property {(Node | string)[]} affected what the user should know before confirming
@@ -30,6 +46,7 @@ export class FinalError extends Error {}
  */
 export function confirmAction(action, done) {
   const message = h("p", { role: "status", class: "wrap" });
+  const confirmation = h("div", { hidden: true });
   const button = h("button", { class: action.danger ? "danger" : "primary" }, action.button);
   const close = h("button", { type: "button", onclick: () => dialog.close() }, "Cancel");
   const affected = h(
@@ -44,6 +61,7 @@ export function confirmAction(action, done) {
     affected,
     action.fields,
     message,
+    confirmation,
     h("div", { class: "row" }, button, close),
   );
   const dialog = h("dialog", { "aria-labelledby": "action" }, form);
@@ -55,7 +73,7 @@ export function confirmAction(action, done) {
 
   /** Leaves only the title and the outcome, so that the request cannot be sent again. */
   function removeForm() {
-    for (const element of [affected, ...action.fields, button]) element.remove();
+    for (const element of [affected, ...action.fields, confirmation, button]) element.remove();
     replace(close, "Close");
   }
 
@@ -76,6 +94,10 @@ export function confirmAction(action, done) {
       message.classList.add("bad");
       message.textContent = describeFailure(error);
       if (isOutcomeUnknown(error) || error instanceof FinalError) removeForm();
+      if (error instanceof Warning) {
+        confirmation.replaceChildren(error.checkbox);
+        confirmation.hidden = false;
+      }
     }
 
     isSending = button.disabled = close.disabled = false;
@@ -173,6 +195,10 @@ export function field(name, label, attributes = {}) {
 
   return h("label", {}, label, input);
 }
+
+/** @param {string} name @param {Node | string} label @param {string} [value] */
+export const checkbox = (name, label, value = "true") =>
+  h("label", { class: "check" }, h("input", { type: "checkbox", name, value }), label);
 
 /** @param {string} [use] says where the name appears */
 export const nameField = (use = "shown to the holder and recorded in the audit log") =>

@@ -94,27 +94,3 @@ export function runTable(runs) {
     rows,
   );
 }
-
-/**
- * Continues a sentence that ends in "paused".
- * @param {import("./types.js").Pause} pause
- */
-export function describePause({ by, until, reason }) {
-  const end = until ? timeText(until) : "it is resumed";
-  return `by ${visible(by)} until ${end}` + (reason ? ": " + visibleProse(reason) : "");
-}
-
-/** @param {import("./types.js").Pause[]} pauses */
-export function pauseTable(pauses) {
-  return table(
-    "Pauses",
-    ["From", "Until", "Paused by", "Reason", "Resumed by"],
-    pauses.map((pause) => [
-      timestamp(pause.since),
-      pause.until ? timestamp(pause.until) : "it is resumed",
-      visible(pause.by),
-      pause.reason ? h("span", { class: "wrap" }, visibleProse(pause.reason)) : "–",
-      pause.resumed_by ? visible(pause.resumed_by) : "–",
-    ]),
-  );
-}

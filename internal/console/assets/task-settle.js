@@ -4,6 +4,7 @@ import { confirmAction, nameField, rememberName } from "./dialog.js";
 import { h, visible } from "./dom.js";
 import { timeText } from "./format.js";
 import { isAllowed } from "./identity.js";
+import { checkPauses, pauseLines, reloadJob } from "./task-pauses.js";
 import { awaitsRetry } from "./task-runs.js";
 
 /** @typedef {import("./types.js").Task} Task */
@@ -113,6 +114,7 @@ export function settleButton(task, done) {
         title: `Settle ${visible(task.name)}`,
         affected: [
           describeRun(run),
+          ...pauseLines(task).map((line) => line + " A retry ignores that pause."),
           "The server starts nothing itself: the next client that claims the task runs it.",
         ],
         fields: [verdictField(outcome), nameField(`recorded in the ${record} and the audit log`)],
@@ -120,6 +122,11 @@ export function settleButton(task, done) {
         send: async (values, signal) => {
           const { verdict = "", owner } = values;
           rememberName(values);
+          if (verdict === "retry" && task.schedule) {
+            // Settling need not run anything, so even a pause that the dialog lists is confirmed.
+            const current = await reloadJob(task.name, signal);
+            checkPauses(current, [], values, "Run the job although it is paused");
+          }
 
           const { scheduled } = await request(resourcePath("tasks", task.name) + "/settle", {
             method: "POST",
