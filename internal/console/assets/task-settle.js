@@ -5,7 +5,6 @@ import { h, visible } from "./dom.js";
 import { timeText } from "./format.js";
 import { isAllowed } from "./identity.js";
 import { checkPauses, pauseLines, reloadJob } from "./task-pauses.js";
-import { awaitsRetry } from "./task-runs.js";
 
 /** @typedef {import("./types.js").Task} Task */
 
@@ -17,62 +16,11 @@ const verdicts = {
 };
 
 /**
- * Returns the fencing token of the run that a task's findings advise settling, or NaN.
- * @param {Task} task
- */
-function advisedToken(task) {
-  const advice = task.attention?.map((finding) => finding.advice).join(" ") ?? "";
-  return Number(/task settle \S+ \w+ --token (\d+)/.exec(advice)?.[1]);
-}
-
-/**
- * Returns the run that an operator can settle, if any. Its fencing token prevents the request from
- * settling a later run. The first of these that exists is the result:
- *
- * 1. The run that the findings on the task's page advise settling.
- * 2. A scheduled run in the history whose outcome is unknown.
- * 3. A scheduled run that awaits its retry, unless the job is running or has been triggered.
- * 4. The task itself, if its outcome is unknown.
- * 5. The task itself, if it has failed, or is a job that awaits its retry.
- * 6. The missed run of an overdue job that is not running. It has a fencing token only if the run
- *    that is due now has had an attempt, and has not succeeded.
- *
- * The list of tasks has neither findings nor the fencing tokens of past runs, so it starts at 4.
- *
- * @param {Task} task
- * @returns {{outcome: string, token?: number | undefined, scheduled?: string | undefined} | undefined}
- */
-function runToSettle(task) {
-  const attempted =
-    task.runs?.filter((run) => run.scheduled && run.token && run.attempts > 0) ?? [];
-  const isIdle = task.status !== "running" && !task.requested;
-  const advised = advisedToken(task);
-  const fromHistory =
-    attempted.find((run) => run.token === advised) ??
-    attempted.find((run) => run.outcome === "unknown") ??
-    (isIdle ? attempted.find(awaitsRetry) : undefined);
-  if (fromHistory) return fromHistory;
-
-  const current = { token: task.token, scheduled: task.slot?.start };
-  if (task.status === "unknown") return { outcome: "unknown", ...current };
-  const jobAwaitsRetry = isIdle && task.outcome === "open" && task.attempt > 0;
-  if (task.outcome === "failed" || task.status === "failed" || jobAwaitsRetry) {
-    return { outcome: "failed", ...current };
-  }
-
-  if (!task.overdue || task.status === "running") return undefined;
-  const isDue = task.slot !== undefined && Date.parse(task.slot.end) > Date.now();
-  const hasSucceeded = task.status === "done" && !task.skipped;
-  const hasAttemptToSettle = isDue && task.attempt > 0 && !hasSucceeded;
-  return hasAttemptToSettle ? { outcome: "missed", ...current } : { outcome: "missed" };
-}
-
-/**
  * Says which run a verdict changes. That need not be the run that "Task overdue" names.
- * @param {NonNullable<ReturnType<typeof runToSettle>>} run
+ * @param {import("./types.js").Run} run
  */
-function describeRun({ outcome, token, scheduled }) {
-  if (outcome === "missed" && !token) {
+function describeRun({ outcome, scheduled }) {
+  if (outcome === "missed") {
     return (
       "A retry starts the latest scheduled run. Marking as done applies to the latest overdue run " +
       "that can no longer start, or else to the one that is due."
@@ -103,7 +51,7 @@ function verdictField(outcome) {
  * @param {() => void} done
  */
 export function settleButton(task, done) {
-  const run = runToSettle(task);
+  const run = task.to_settle;
   if (!run || !isAllowed("task", task.name)) return false;
 
   const { outcome, token } = run;

@@ -136,7 +136,6 @@ test("going back from a lock returns to its place in the list", async (t) => {
 
 test("an owner's page has only its own locks, each marked as held or awaited", async (t) => {
 	const server = await serve(t), wait = { ttl: 600, wait: 600 };
-	// The server's search returns a whole page of another owner's locks first.
 	await server.request("POST", "/v1/locks", { names: Array.from({ length: 55 }, (_, i) => "a-" + i), owner: "worker-10", ttl: 600 });
 	await server.acquire("mine", { owner: "worker-1", ttl: 600 });
 	await server.acquire("theirs", { owner: "worker-10", ttl: 600 });

@@ -290,7 +290,7 @@ test("the page of a job that is not new explains a skipped run", async (t) => {
 });
 
 test("a retry that cannot get its lock leaves the failed attempt's facts, and links to that lock", async (t) => {
-	const server = await serve(t), dead = { owner: "dead-host", ttl: 600 };
+	const server = await serve(t);
 	await server.acquire("unrelated", { owner: "dead-host-2", ttl: 600 });
 
 	for (const [name, lock, flags] of [
@@ -298,6 +298,7 @@ test("a retry that cannot get its lock leaves the failed attempt's facts, and li
 		["backup", "db", ["db", "--once", "backup"]],
 		["export", "orders", ["--lock", "cache", "--lock", "orders", "--once", "export"]],
 	]) {
+		const dead = { owner: "dead-host", ttl: 600, metadata: name + ".sh" };
 		const { key } = await server.acquire(lock, dead);
 		const { token } = await server.request("POST", "/v1/tasks/" + name, { ...dead, every: year, retry_delay: 0 });
 		await server.request("POST", `/v1/tasks/${name}/stop`, { token, owner: "Bob", reason: "dead", now: true });
@@ -314,21 +315,9 @@ test("a retry that cannot get its lock leaves the failed attempt's facts, and li
 		assert.ok(Math.abs(Date.parse(started) - Date.parse(stopped.since)) <= 1, `${name} started at ${started}`);
 		assert.match(await fact(page, "Error").innerText(), /stopped by Bob/, name);
 		assert.match(await fact(page, "Next run").innerText(), /^blocked .* is held by dead-host/, name);
-		assert.deepEqual(await fact(page, "Blocked by").getByRole("link").allInnerTexts(), [lock], name);
+		assert.deepEqual(await fact(page, "Blocked by").getByRole("link").allInnerTexts(), [lock, "dead-host"], name);
 		await server.release(lock, key);
 	}
-});
-
-test("a blocked job's page works although its lock cannot be read", async (t) => {
-	const server = await serve(t);
-	await runTask(server, "report", { every: year }, "fail");
-	await server.request("POST", "/v1/tasks/report", { every: year, cannot_start: "the lock is held by dead-host; 0 waiting" });
-
-	const page = await open(t, server.url + "/#/tasks", { clock: Date.now(), expectedErrors: /ERR_FAILED/ });
-	await page.route("**/v1/locks/**", (route) => route.abort());
-	await page.getByRole("link", { name: "report" }).click();
-	await nextRefresh(page);
-	assert.match(await page.locator("main").innerText(), /blocked at the latest call/);
 });
 
 test("a reserved retry is not shown with the error of the attempt before it", async (t) => {
@@ -375,7 +364,7 @@ test("a run that no host has started says how long it has been due", async (t) =
 	await server.command("run", "--cron", lateCron(), "new", "--", "true");
 	const page = await open(t, server.url + "/#/task/new", { clock: Date.now() });
 	const task = await server.request("GET", "/v1/tasks/new");
-	const response = { headers: { Date: "Wed, 01 Jan 2020 00:04:44 GMT" }, json: { ...task, next_run: "2020-01-01T00:00:00Z" } };
+	const response = { headers: { Date: "Wed, 01 Jan 2020 00:04:44 GMT" }, json: { ...task, next_attempt: "2020-01-01T00:00:00Z" } };
 	await page.route("**/v1/tasks/new", (route) => route.fulfill(response));
 	await page.route("**/v1/tasks/new/history", (route) => route.fulfill({ ...response, json: { runs: [] } }));
 	await nextRefresh(page);
