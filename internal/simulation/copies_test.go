@@ -47,6 +47,8 @@ func mustNotRepeat(c *command.Command) bool {
 		return op.HandOver.GetRequest() == 0
 	case *command.Command_Conditional:
 		return op.Conditional.GetTtl() == 0
+	case *command.Command_ControlTask:
+		return op.ControlTask.GetAction() != command.TaskControl_CONTROL_STOP
 	case *command.Command_Txn:
 		return !op.Txn.Idempotent()
 	case *command.Command_Break, *command.Command_EndSession, *command.Command_SettleTask,

@@ -50,7 +50,7 @@ func (oc *oracle) logTask(i int, c *command.Command, l *logged, o locktable.Outc
 // report counts. A finished task is not claimed again, attempts are limited, and permanent records
 // stay. oc.mu is held.
 func (oc *oracle) taskEvent(i int, cmds []*command.Command, e locktable.Event) {
-	if e.Lock == scheduledTask {
+	if e.Lock == scheduledTask || e.Lock == controlledTask {
 		return // checked by its workload
 	}
 	x := oc.tasks[e.Lock]
