@@ -51,6 +51,7 @@ func testHeldUpgrade(t *testing.T, nodes group, steps []restart) {
 	load := startLoad(t, nodes)
 	state := &inventory{t: t, load: load, reporter: nodes[len(nodes)-1]}
 	state.checkAndExtend(nodes, nodes[0], heldVersion)
+	useVersion14 := state.prepareVersion14()
 
 	for _, step := range steps {
 		n := nodes.restart(t, step)
@@ -59,7 +60,7 @@ func testHeldUpgrade(t *testing.T, nodes group, steps []restart) {
 		if step.release == current {
 			n.awaitNewSnapshot(t)
 			n.requireBackupRestoresWith(t, previous)
-			state.requireVersion13IsRefused()
+			state.requireVersion13Rules()
 		}
 	}
 	state.use(nodes[0])
@@ -69,7 +70,7 @@ func testHeldUpgrade(t *testing.T, nodes group, steps []restart) {
 		nodes.restart(t, restart{node: i, stop: syscall.SIGTERM, release: current})
 	}
 	nodes.awaitVersion(t, command.Version)
-	state.useVersion13(nodes)
+	useVersion14(nodes)
 	load.awaitProgress(t)
 	load.stop()
 	state.tryRollbackWithoutHold(nodes, supportedByPrevious)
