@@ -10,7 +10,28 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 )
 
-// The test passes the command that the error advises to a shell.
+func TestDeploymentEndsOnlyItsOwnPause(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, doubledutch(t, "--volatile"))
+	s.client("run", "job", "--every", "3650d", "--", "true").check(exitcode.OK, "")
+	s.client("task", "pause", "job", "--owner", "ann", "--reason", "bad data").check(exitcode.OK, "until it is resumed")
+	for _, build := range []string{"build 1", "build 2"} {
+		s.client("task", "pause", "job", "--owner", "deploy", "--for", "30m", "--reason", build).
+			check(exitcode.OK, "; another pause lasts until it is resumed")
+	}
+	for _, reason := range []string{"bad data", "build 1", "build 2"} {
+		s.client("task", "show", "job").check(exitcode.OK, reason)
+	}
+	s.client("task", "trigger", "job").check(exitcode.Failure, "3 pauses")
+
+	s.client("task", "resume", "job", "--owner", "deploy").check(exitcode.Failure, "you have 2 pauses")
+	s.client("task", "resume", "job", "--owner", "deploy", "--reason", "build 1").check(exitcode.Failure, "Your pause has ended")
+	s.client("task", "resume", "job", "--all", "--reason", "build 2").check(exitcode.Usage, "")
+	s.client("task", "resume", "job", "--all").check(exitcode.OK, `resumed "job"`)
+}
+
+// At cluster version 13, a shorter pause is rejected. The test passes the command that the error
+// advises to a shell.
 func TestRejectedPauseAdvisesACommandThatWithdrawsTheManualRun(t *testing.T) {
 	t.Parallel()
 	const reason = `-it's "$(exit 1)"; echo \n # *`
