@@ -37,6 +37,24 @@ func TestTomcat(t *testing.T) {
 
 	t.Run("drains", func(t *testing.T) { testDrainWithLeader(t, host) })
 	t.Run("is replaced during a run", func(t *testing.T) { testReplacement(t, "shop/report", host("127.0.0.1:0")) })
+	t.Run("is reloaded", func(t *testing.T) { testTomcatReload(t, host("127.0.0.1:0"), dir) })
+}
+
+// testTomcatReload replaces the application in a JVM that keeps running, and so runs no shutdown hook.
+func testTomcatReload(t *testing.T, command harness.Command, dir string) {
+	web := startReplica(t, startServer(t), command)
+	terms := func() int { return strings.Count(web.output.String(), "leading") }
+	web.await(t, "Tomcat has started and leads", func() bool {
+		return terms() == 1 && strings.Contains(web.output.String(), "Server startup")
+	})
+
+	must(t, os.WriteFile(dir+"/webapps/ROOT/WEB-INF/reload", nil, 0o600))
+
+	web.await(t, "the new application leads", func() bool { return terms() == 2 })
+	checkReleasedOnce(t, web)
+	if strings.Contains(web.output.String(), "SEVERE") {
+		t.Error("Tomcat has logged an error")
+	}
 }
 
 // tomcatClasspath returns the part of Spring Boot's class path that is a complete Tomcat, without JSP.
