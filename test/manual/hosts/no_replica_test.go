@@ -7,9 +7,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
+
+// buildTimeout guards against a hang of a command that compiles an application, such as "next build".
+const buildTimeout = 5 * time.Minute
 
 // A test imports a program, and so does each worker of its process pool.
 func TestImportedProgramIsNoReplica(t *testing.T) {
@@ -52,7 +56,7 @@ func testStartsNoJobWithoutItsPort(t *testing.T, command harness.Command) {
 // runWithoutJobs waits for the exit of a process that must not call the server.
 func runWithoutJobs(t *testing.T, command harness.Command) *replica {
 	process := startReplica(t, startServer(t), command)
-	harness.Eventually(t, "the process exits or calls the server", func() bool {
+	harness.EventuallyWithin(t, buildTimeout, "the process exits or calls the server", func() bool {
 		return process.IsGone() || process.hasCalledServer()
 	})
 
