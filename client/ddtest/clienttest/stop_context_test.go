@@ -190,44 +190,29 @@ func TestCauseOfTheStopReachesDerivedContexts(t *testing.T) {
 	})
 }
 
-// lateDeadline is a context whose timer has not fired by its deadline, although a socket's may have.
-type lateDeadline struct {
-	context.Context
-	deadline time.Time
-}
-
-func (c lateDeadline) Deadline() (time.Time, bool) { return c.deadline, true }
-
-func TestReturnAfterTheDeadlineFailsOnlyIfTheFunctionHasReadIt(t *testing.T) {
-	var (
-		read     glance = func(ctx context.Context, _ *client.Claim) { ctx.Deadline() }
-		progress glance = func(ctx context.Context, claim *client.Claim) { _ = claim.Progress(ctx, "working") }
-	)
-
+func TestReturnAfterTheDeadlineFailsOnlyIfTheFunctionHasReceivedIt(t *testing.T) {
 	for name, test := range map[string]struct {
-		first       glance
-		works       time.Duration // the deadline is after a minute
-		timerIsLate bool
-		want        error
+		use       use
+		endsEarly bool
+		want      error
 	}{
-		"read, and in time":    {read, time.Second, false, nil},
-		"read, and too late":   {read, 2 * time.Minute, false, context.DeadlineExceeded},
-		"before ctx has ended": {read, time.Minute, true, context.DeadlineExceeded},
-		"not read":             {progress, 2 * time.Minute, false, nil},
+		"deadline that was read": {readDeadline, true, nil},
+		"timeout that has ended": {uses["derived context"], true, nil},
+		"timeout that is open":   {uses["derived context"], false, context.DeadlineExceeded},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := open(t)
-				deadline := time.Now().Add(time.Minute)
-				ctx, cancel := context.WithDeadline(t.Context(), deadline)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
-				if test.timerIsLate {
-					ctx = lateDeadline{t.Context(), deadline}
-				}
 
-				_, err := c.Once(ctx, "job", func(ctx context.Context, claim *client.Claim) (string, error) {
-					test.first(ctx, claim)
-					time.Sleep(test.works)
+				_, err := c.Once(ctx, "job", func(ctx context.Context, _ *client.Claim) (string, error) {
+					end := test.use(t, ctx)
+					defer end()
+					if test.endsEarly {
+						end()
+					}
+					time.Sleep(2 * time.Minute)
 					return "", nil
 				})
 
@@ -235,4 +220,10 @@ func TestReturnAfterTheDeadlineFailsOnlyIfTheFunctionHasReadIt(t *testing.T) {
 			})
 		})
 	}
+}
+
+// readDeadline uses ctx as a dial does.
+func readDeadline(_ *testing.T, ctx context.Context) (end func()) {
+	ctx.Deadline()
+	return func() {}
 }
