@@ -88,6 +88,12 @@ class DoublingTest(VirtualTimeCase):
         self.assertRaises(Unavailable, self.complete)
         self.assertEqual(self.timeouts()[:5], [3, 6, 12, 15, 15])
 
+    def test_doubled_attempt_leaves_time_for_another(self) -> None:
+        self.settings = settings(self.world.clock, self.world.rng, nodes=1, retry_timeout=20, retry_timeout_is_explicit=True)
+        self.network(lambda _: None if self.world.now < 11 else (0, DONE))
+        self.complete()
+        self.assertEqual(len(self.sent), 4)
+
     def test_report_returns_to_the_try_timeout_after_one_ttl(self) -> None:
         self.script()
         self.assertRaises(Unavailable, self.complete)

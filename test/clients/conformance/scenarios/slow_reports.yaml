@@ -20,6 +20,33 @@
     - {op: fault, kind: no_leader, path: /complete}
     - {op: once, name: $t, ttl: 3600, want: unavailable|unknown}
 
+# Attempts of 3, 6 and 11 s would use up the retry timeout, although the last starts before the silence ends.
+- name: success outlasts a silence of half the retry timeout
+  idle: true
+  timed: true
+  servers: [healthy]
+  client: {retry_timeout: 20}
+  steps:
+    - {op: fault, kind: silent, path: /complete}
+    - {op: once, name: $t, ttl: 3600, lease: l, background: true}
+    - {op: sent, method: POST, path: /complete, at_least: 1}
+    - {op: fault_over, after: 11}
+    - {op: await, lease: l, want: {ran: true}}
+    - {op: task_state, name: $t, want: {status: done}}
+
+- name: failure outlasts a silence of half the retry timeout
+  idle: true
+  timed: true
+  servers: [healthy]
+  client: {retry_timeout: 20}
+  steps:
+    - {op: fault, kind: silent, path: /fail}
+    - {op: once, name: $t, ttl: 3600, fail: broken, lease: l, background: true}
+    - {op: sent, method: POST, path: /fail, at_least: 1}
+    - {op: fault_over, after: 11}
+    - {op: await, lease: l, want: {failed: true}}
+    - {op: task_state, name: $t, want: {status: open, attempt: 1}}
+
 - name: failure is retried only for the usual time
   idle: true
   timed: true

@@ -117,8 +117,9 @@ class ReportRetryTest {
 
 		assertThrows(UnavailableException.class, () -> builder.build().once("t", () -> {}));
 
-		assertEquals(List.of(3.0, 6.0, 12.0), timeouts.subList(0, 3));
-		assertEquals(30 - 21, timeouts.get(3), 1);
+		assertEquals(List.of(3.0, 6.0), timeouts.subList(0, 2));
+		assertEquals((30 - 9) / 2.0, timeouts.get(2), 0.5);
+		assertEquals((30 - 19.5) / 2, timeouts.get(3), 0.5);
 		assertEquals(List.of(3.0, 3.0), timeouts.subList(4, 6));
 	}
 

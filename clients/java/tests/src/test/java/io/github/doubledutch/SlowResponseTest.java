@@ -84,6 +84,17 @@ class SlowResponseTest {
 	}
 
 	@Test
+	void doubledAttemptLeavesTimeForAnother() throws InterruptedException {
+		Lease lease = threeServers().request("x").withoutRenewal().lock();
+		network.requests.clear();
+		network.server = (_, request) -> network.now() < 11 ? null : FakeNetwork.success(request);
+
+		lease.context.api().call(Routes.release("/v1/locks/x", lease.key()), new RetryPolicy(20, 3).withDoubling());
+
+		assertEquals(4, network.requests.size());
+	}
+
+	@Test
 	void progressReportKeepsItsTryTimeout() {
 		Lease lease = threeServers().request("x").withoutRenewal().lock();
 		network.responseTime = 4;
