@@ -16,8 +16,9 @@ const (
 	// JobRunning means that an attempt runs, or that the function of Lead has outlasted its lease.
 	JobRunning JobState = "running"
 	// JobFailing follows an outage or a rejection, until a server next accepts the job's request. It
-	// also follows an error or an early return of the function, until this replica starts its next
-	// attempt or term, or sees that another replica has succeeded in the run or leads.
+	// also follows an error or an early return of the function, or the expiry of a leader's lease,
+	// until this replica starts its next attempt or term, or sees that another replica has succeeded
+	// in the run or leads.
 	JobFailing JobState = "failing"
 	// JobStopped means that the job has ended, including its function.
 	JobStopped JobState = "stopped"

@@ -133,9 +133,11 @@ func TestStatesOfALeaderThatLosesItsLease(t *testing.T) {
 		_ = states.want(t, "standby leading")
 		time.Sleep(time.Second)
 		_ = states.want(t, "running")
+		time.Sleep(10 * time.Second)
+		wantErr(t, states.want(t, "failing!"), client.ErrLost)
 		time.Sleep(time.Minute)
 		states.dropRepeats() // the wording of the error varies
-		wantErr(t, states.want(t, "standby failing!"), client.ErrUnavailable)
+		wantErr(t, states.want(t, "failing!"), client.ErrUnavailable)
 
 		outage.Stop()
 		time.Sleep(2 * longestPause)

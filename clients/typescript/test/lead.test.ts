@@ -118,7 +118,8 @@ describe("lead", () => {
 		}));
 		await advance(1);
 
-		assert.deepEqual([...states, job.state, job.lastError], ["leading", "running", "standby", undefined]);
+		assert.deepEqual([...states, job.state], ["leading", "running", "failing"]);
+		assert.match(String(job.lastError), /not renewed in time/);
 	});
 
 	for (const isAsked of [false, true]) {

@@ -115,6 +115,11 @@ class Expiring(Resource):
     def _why_lost(self) -> str:
         return self._validity.why_lost() or (self._broken.why if self._broken else "")
 
+    def _expiry(self) -> LeaseLost | None:
+        """Returns the loss if it has expired for want of a renewal, and not just after its release."""
+        was_held = not self._is_released() or (self._renewal is not None and self._renewal.was_lost_while_held)
+        return self._loss() if was_held and self._validity.has_expired() else None
+
     def _log_loss(self) -> None:
         if not self._has_logged_loss:
             self._has_logged_loss = True

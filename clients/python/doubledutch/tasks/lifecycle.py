@@ -111,8 +111,9 @@ class BaseJob:
           can change right after the read, so it does not replace a fence.
         - "running": an attempt runs, or the function of `lead` has outlasted its lease.
         - "failing": after an outage or a rejection, until a server next accepts this job's request.
-          After an error or an early return of the function, until this replica starts its next
-          attempt or term, or sees that another replica has succeeded in the run or leads.
+          After an error or an early return of the function, or the expiry of a leader's lease, until
+          this replica starts its next attempt or term, or sees that another replica has succeeded in
+          the run or leads.
         - "stopped": the job has ended, and so has its function.
         """
         has_ended = self._is_ending() and not self._has_attempt()

@@ -6,6 +6,7 @@
 //
 // A stop only aborts the function's signal. Whether the work has ended, only the function can say.
 import type { RenewingCore } from "../keeper/renewing-core.js";
+import { isExpiry } from "../keeper/validity.js";
 import { acquire } from "../locks/acquire.js";
 import { asyncDispose, keepAlive, type Lease } from "../locks/lease.js";
 import type { Timer } from "../transport/platform.js";
@@ -226,7 +227,8 @@ class Candidate implements JobLoop {
 				core.warn(`${this.#leader} has failed, and resigns: ${detailsOf(error)}`);
 			}
 		} finally {
-			status.recordEndOfWork(failure);
+			const end = lease.validity.detectEnd(); // the lease logs its own expiry
+			status.recordEndOfWork(failure ?? (isExpiry(end) ? end : undefined));
 			cancelWarning();
 			letExit();
 		}

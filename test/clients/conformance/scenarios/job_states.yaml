@@ -102,6 +102,52 @@
     - {op: journal, lines: [a begin, a stop]}
     - {op: job_status, want: {state: running}}
 
+# Only the renewals fail, and the next campaign has not ended, so no other error explains the state.
+- name: expired leader fails until its next term
+  idle: true
+  timed: true
+  expires: true
+  client: {record_log: true}
+  steps:
+    - {op: work, hold: true}
+    - {op: lead, name: $e, ttl: 4}
+    - {op: journal, lines: [a begin]}
+    - {op: fault, kind: no_leader, path: /renew}
+    - {op: journal, lines: [a begin, a stop]}
+    - {op: fault, kind: hold, method: POST, path: $e, times: 1}
+    - {op: journal, finish: true, lines: [a begin, a stop, a end]}
+    - {op: job_status, want: {state: failing, has_error: true}, says: [lost]}
+    - {op: fault_over}
+    - {op: logged, name: $e, at_least: 1, want: {levels: [warning]}}
+    - {op: resume}
+    - {op: job_status, want: {state: leading, has_error: true}}
+
+- name: return at the maximum holding time is a normal end
+  idle: true
+  timed: true
+  expires: true
+  steps:
+    - {op: work, hold: true}
+    - {op: lead, name: $e, ttl: 4, max_hold: 1}
+    - {op: journal, lines: [a begin, a stop]}
+    - {op: rival, name: $e, wait: 60}
+    - {op: journal, finish: true, lines: [a begin, a stop, a end]}
+    - {op: job_status, want: {state: standby, has_error: false}}
+
+# The function outlasts the TTL of the lease that it has released.
+- name: return after a release is a normal end
+  idle: true
+  timed: true
+  steps:
+    - {op: work, hold: true}
+    - {op: lead, name: $e, ttl: 4}
+    - {op: journal, lines: [a begin]}
+    - {op: release, lease: a}
+    - {op: rival, name: $e}
+    - {op: pause, after: 4}
+    - {op: journal, finish: true, lines: [a begin, a stop, a end]}
+    - {op: job_status, want: {state: standby, has_error: false}}
+
 - name: return after a force-release is a normal end
   idle: true
   timed: true

@@ -69,6 +69,7 @@ final class LeaderTerm {
 			mayResign = !job.isAborted() && !(wasInterrupted && lease.isHeld());
 			failure = failureOf(error);
 			if (failure != null) log(error);
+			else failure = lease.renewer.lossByExpiry(); // the lease logs that itself
 		} finally {
 			job.status.endWork(failure);
 			isLeftToExpire = !mayResign;
