@@ -193,3 +193,15 @@ func TestCallThatCannotStartIsBlockedByTheLockOfItsNameWhileThatIsBusy(t *testin
 		h.wantBlockers("t", "running")
 	})
 }
+
+func TestAdviceAfterAStoppedAttemptMentionsTheLocksOfADeadHost(t *testing.T) {
+	for _, fields := range []string{migration, yearly + migration} {
+		synctest.Test(t, func(t *testing.T) {
+			j := newJob(t)
+			(&deadHost{T: t, srv: j.srv}).stopAttempt("t", fields)
+			if _, advice := j.findingTexts(); !strings.Contains(advice, "force-release its locks") {
+				t.Errorf("%s: the advice is %q", fields, advice)
+			}
+		})
+	}
+}
