@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/doubledutch-lock/doubledutch/internal/diagnostics"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
@@ -18,17 +17,6 @@ func (s *Frontend) markElection(lock *locktable.LockInfo) {
 	if lock.NumHolders == 0 && !lock.Election {
 		lock.Election = s.config.Recent.Incidents(lock.Name).Campaigned
 	}
-}
-
-// recentCampaigns returns the sorted names for which this node remembers a campaign.
-func (s *Frontend) recentCampaigns() (names []string) {
-	s.config.Recent.Each(func(name string, incidents diagnostics.Incidents) {
-		if incidents.Campaigned {
-			names = append(names, name)
-		}
-	})
-	slices.Sort(names)
-	return names
 }
 
 // possibleElections lists the locks that the table takes for elections, and those in the sorted
