@@ -16,7 +16,7 @@ import (
 
 // The least number of tests that must pass: about nine tenths of each suite.
 const (
-	minPassed       = 120
+	minPassed       = 145
 	minPassedSetups = 6
 )
 
