@@ -1,6 +1,7 @@
 package v1_test
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -9,6 +10,9 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/audit"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/server"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
@@ -118,6 +122,41 @@ func TestResumeThatLeavesTheJobPausedFailsAndSaysWhy(t *testing.T) {
 			})
 		})
 	}
+}
+
+// unreadableBackend commits commands but fails every read, as if the leader crashed after each commit.
+type unreadableBackend struct{ server.Backend }
+
+func (unreadableBackend) Read(context.Context, func(*locktable.Table, locktable.Time)) error {
+	return node.ErrUnavailable
+}
+
+// A success could hide another pause, and "unavailable" would say that nothing has changed.
+func TestResumeHasAnUnknownOutcomeIfItCannotReadTheTask(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJobWithPauses(t, `{"owner":"ann"}`, `{"owner":"ci"}`)
+		j.srv.UseBackend(unreadableBackend{j.srv.Backend})
+		j.srv.Problem(servertest.StatusOf(apierr.CodeUnknown), apierr.CodeUnknown, "POST", "/v1/tasks/t/resume", `{"owner":"ci"}`)
+		j.srv.Problem(409, apierr.CodeTaskChanged, "POST", "/v1/tasks/t/resume", `{"owner":"ci"}`)
+
+		j.srv.UseBackend(j.srv.Backend)
+		wantFields(t, j.show(), "other_pauses=<nil>")
+		wantFields(t, j.show()["paused"].(map[string]any), "by=ann")
+	})
+}
+
+func TestResumeCountsOnceAgainstMaxRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		token := servertest.NewToken("ops", "ops", "task:*")
+		token.MaxRequests = 1
+		srv.PutToken(token)
+		srv.OK("POST", "/v1/tasks/job", `{"every":3600}`, bearer("ops")...)
+
+		time.Sleep(time.Second)
+		srv.OK("POST", "/v1/tasks/job/resume", "", bearer("ops")...)
+		srv.Problem(429, apierr.CodeTooFast, "POST", "/v1/tasks/job/resume", "", bearer("ops")...)
+	})
 }
 
 func TestResumeOfAJobThatIsBeingDeletedSaysSo(t *testing.T) {
