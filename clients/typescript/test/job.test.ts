@@ -129,26 +129,17 @@ describe("schedule", () => {
 		assert.deepEqual([job.state, job.lastError?.message], ["failing", "undefined"]);
 	});
 
-	for (const [what, task, want] of [
-		["has succeeded", ok({ status: "done" }), "standby"],
-		["is running", ok({ status: "running" }), "failing"],
-		["was skipped", ok({ status: "done", skipped: true }), "failing"],
-		["cannot be read", problem(403, "forbidden"), "failing"],
-	] as const) {
-		for (const when of ["is not due", "loses the claim"]) {
-			it(`is ${want} after a failed attempt, if it then ${when} and the run ${what}`, async () => {
-				const job = await dd.schedule("a", () => Promise.reject(new Error("disk full")), HOURLY);
-				await advance(1);
-				routes.get = () => task;
-				if (when === "is not due") routes.due = notDue;
-				else routes.claim = () => ok({ status: "running" });
+	for (const [succeeded, want] of [[true, "standby"], [false, "failing"]] as const) {
+		it(`is ${want} after a failed attempt, if the server then says succeeded: ${succeeded}`, async () => {
+			const job = await dd.schedule("a", () => Promise.reject(new Error("disk full")), HOURLY);
+			await advance(1);
+			routes.due = () => ok({ due: false, succeeded, ask_in: ASK_IN / 1000 });
 
-				await advance(2 * ASK_IN);
+			await advance(2 * ASK_IN);
 
-				assert.deepEqual([job.state, job.lastError?.message], [want, "disk full"]);
-				assert.equal(sentTo("get").length, want === "standby" ? 1 : 2);
-			});
-		}
+			assert.deepEqual([job.state, job.lastError?.message], [want, "disk full"]);
+			assert.equal(sentTo("get").length, 0);
+		});
 	}
 
 	for (const [what, route, fault] of [

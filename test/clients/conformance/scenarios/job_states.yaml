@@ -55,6 +55,7 @@
     - {op: job_status, want: {state: failing}}
     - {op: complete, name: $t, key: "{key}"}
     - {op: job_status, want: {state: standby, has_error: true}}
+    - {op: sent, method: GET, path: $t, at_least: 0, at_most: 0} # the answers to its questions are enough
 
 - name: idle job fails until a request is accepted
   each: [reset, forbidden]
