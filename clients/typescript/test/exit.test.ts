@@ -333,7 +333,7 @@ describe("an exit stops the work and gives up queue positions, but releases no l
 		});
 	}
 
-	it("over a few connections, past a server that is down", async () => {
+	it("of all clients over a few connections, past a server that is down", async () => {
 		const queued = new Set<unknown>();
 		const released = new Set<unknown>();
 		const connections = new Set<unknown>();
@@ -354,11 +354,12 @@ describe("an exit stops the work and gives up queue positions, but releases no l
 		const script = `import { Client } from "./build/src/node.js";
 			const dd = new Client([process.argv[1] + "/down", process.argv[1]]);
 			for (let i = 0; i < 100; i++) await new Promise((onPlace) => void dd.lock(String(i), { onPlace }));
+			await new Promise((onPlace) => void new Client(process.argv[1]).lock("of another client", { onPlace }));
 			${WITHOUT_TIME_LIMITS}
 			process.exit();`;
 		await once(spawn(process.execPath, ["--input-type=module", "--eval", script, `http://127.0.0.1:${String((fake.address() as AddressInfo).port)}`]), "exit");
 		fake.close();
-		assert.equal(released.size, 100);
+		assert.equal(released.size, 101);
 		assert.ok(connections.size <= 50, `${String(connections.size)} connections`);
 	});
 

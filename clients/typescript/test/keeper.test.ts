@@ -45,9 +45,15 @@ beforeEach(() => {
 	connects = true;
 });
 
+/** Renews a lease, unless its name starts with an error code. */
+function resultOf(name: string): object {
+	const [code] = /^(broken|forbidden)/.exec(name) ?? [];
+	return code ? problem(409, code).body : success(name);
+}
+
 const success = (name: string) => ({ status: 200, expires_in: ttls.get(name) });
 const results = (list: readonly object[]): SimResponse => ({ status: 200, body: { results: list } });
-const renew = ({ names }: Sent) => results(names.map(success));
+const renew = ({ names }: Sent) => results(names.map(resultOf));
 const silence = () => undefined;
 const renewAfter = (ms: number) => (request: Sent) => world.sleep(ms).then(() => renew(request));
 
@@ -71,6 +77,7 @@ const network: Network = async (request, signal) => {
 		return response ? replyOf(response) : untilAborted(signal);
 	}
 
+	if (pathname.endsWith("/kept/renew")) return replyOf({ status: 200, body: { token: 1, ttl: 30, expires_in: 30 } });
 	if (pathname.endsWith("/renew")) return replyOf(problem(409, "broken"));
 	if (pathname.startsWith("/v1/sessions/")) return replyOf({ status: 200, body: await list() });
 
@@ -232,7 +239,7 @@ describe("what a response does", () => {
 		const long = await lock(dd, "long", 30);
 		await until(8_000);
 		const short = await lock(dd, "short", 3);
-		respond = (request) => (sent.length === 1 ? renewAfter(2_500)(request) : undefined);
+		respond = (request) => (sent.length === 1 ? renewAfter(3_500)(request) : undefined);
 
 		await until(20_000);
 
@@ -266,15 +273,15 @@ describe("what a response does", () => {
 		assert.deepEqual(sent.map(({ abortedAt }) => abortedAt), [11_500]);
 	});
 
-	it("ends only the lease whose own result says so", async () => {
+	it("ends only the leases whose own results say so", async () => {
 		const dd = newClient();
-		const leases = [await lock(dd, "broken", 30), await lock(dd, "forbidden", 30), await lock(dd, "fine", 30)];
-		respond = ({ names }) => results(names.map((name) => (name === "fine" ? success(name) : problem(409, name).body)));
+		const leases: Lease[] = [];
+		for (const name of ["broken 1", "forbidden 1", "fine", "broken 2", "forbidden 2"]) leases.push(await lock(dd, name, 30));
 
 		await until(12_000);
 
-		assert.deepEqual(leases.map((lease) => lease.held), [false, true, true]);
-		assert.deepEqual(sent.slice(1).map(({ at, names }) => [at, names]), [[11_500, ["forbidden"]]]);
+		assert.deepEqual(leases.map((lease) => lease.held), [false, true, true, false, true]);
+		assert.deepEqual(sent.slice(1).map(({ at, names }) => [at, names]), [[11_500, ["forbidden 1", "forbidden 2"]]]);
 	});
 
 	for (const [what, response, warns] of [
@@ -311,9 +318,11 @@ describe("what a response does", () => {
 
 	it("explains an expiry better than later timeouts do", async () => {
 		respond = () => (sent.length === 1 ? problem(401, "unauthorized", { detail: "Wrong key." }) : undefined);
-		const lease = await lock(newClient(), "x", 30);
+		const dd = newClient();
 
-		assert.match((await world.run(lease.over())).message, /The last error was: http:\/\/a:1: Wrong key\.$/);
+		for (const lease of [await lock(dd, "x", 30), await lock(dd, "y", 31)]) {
+			assert.match((await world.run(lease.over())).message, /The last error was: http:\/\/a:1: Wrong key\.$/);
+		}
 	});
 });
 
@@ -338,8 +347,21 @@ describe("the keeper's node", () => {
 		});
 	}
 
+	it("is left after the shortest patience in a silent request", async () => {
+		respond = (request) => (request.node === "a" ? undefined : renew(request));
+		const dd = newClient(["a", "b"]);
+		await lock(dd, "long", 30);
+		await until(8_000);
+		await lock(dd, "short", 3);
+
+		await until(9_500);
+
+		assert.deepEqual(sent.map(({ node, names }) => [node, names]), [["a", ["short", "long"]], ["b", ["short"]]]);
+	});
+
 	it("stays if it has renewed something since an overdue request was sent", async () => {
 		const dd = newClient(["a", "b"]);
+		await lock(dd, "broken", 24);
 		await lock(dd, "first", 24);
 		await until(3_000);
 		await lock(dd, "second", 21);
@@ -438,25 +460,39 @@ describe("the event loop's keeper", () => {
 			assert.equal(warnings.length, want);
 		});
 	}
+
+	it("gives the thread one more turn, and then stops waiting for it", () => {
+		const health = new ThreadHealth(() => undefined);
+		const got: boolean[] = [];
+		for (const time of [0, 2]) {
+			health.recordNews({ kind: "failed", sent: time, why: "refused", isTimeout: false });
+			got.push(health.hasOnlyFailed);
+			health.recordOwnRenewal(time + 1);
+			got.push(health.hasOnlyFailed);
+		}
+		assert.deepEqual(got, [true, false, true, true]);
+	});
 });
 
 describe("the check of sessions", () => {
 	it("probes the leases that share a fencing token, if it is listed too seldom", async () => {
 		const session = await world.run(newClient().session());
-		const leases = [await world.run(session.lock("a")), await world.run(session.lock("a"))];
+		const leases: Lease[] = [];
+		for (const name of ["kept", "a", "b"]) leases.push(await world.run(session.lock(name)));
 		const entry = { held: true, token: 1 };
 
-		list = () => Promise.resolve({ locks: [entry, entry] });
+		list = () => Promise.resolve({ locks: [entry, entry, entry] });
 		await until(11_000);
-		assert.deepEqual(leases.map((lease) => lease.held), [true, true]);
+		assert.deepEqual(leases.map((lease) => lease.held), [true, true, true]);
 
 		list = () => Promise.resolve({ locks: [entry] });
 		await until(21_000);
-		assert.deepEqual(leases.map((lease) => lease.held), [false, false]);
+		assert.deepEqual(leases.map((lease) => lease.held), [true, false, false]);
 	});
 
-	it("lists eight at a time", async () => {
+	it("lists eight at a time, although their response has ended another lease", async () => {
 		const dd = newClient();
+		await lock(dd, "broken", 30);
 		for (let i = 0; i < 10; i++) await world.run((await world.run(dd.session())).lock("a"));
 		const listedAt: number[] = [];
 		list = async () => {

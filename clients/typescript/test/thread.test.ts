@@ -434,7 +434,11 @@ describe("the renewal thread", { ...needsServer, concurrency: 4 }, () => {
 		const server = await startServer();
 		const unused = new Server();
 		const why = `cannot reach ${unused.url}: is the server running?`;
+		// With this jitter, the event loop would be due before the thread every time.
 		const program = new Program(unused, `
+			const { Worker } = threads;
+			threads.Worker = function (source, options) { return new Worker("Math.random = () => 0;" + source, options); };
+			Math.random = () => 0.99;
 			const http = require("node:http"), { request } = http;
 			http.request = (options) => request({ ...options, hostname: "${new URL(server.url).hostname}" });
 			const lines = new Set();

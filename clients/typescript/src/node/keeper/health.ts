@@ -21,6 +21,11 @@ export class ThreadHealth {
 		this.#warn = warn;
 	}
 
+	/**
+	 * Whether the event loop should renew without waiting for the thread. Each of its renewals restarts
+	 * the thread's pause, so the thread may then never be due again. The event loop's success therefore
+	 * resets this, until the thread has failed after such a success, and so has shown that it is at fault.
+	 */
 	get hasOnlyFailed(): boolean {
 		return this.#hasFailed && !this.#hasSucceeded;
 	}
@@ -40,7 +45,11 @@ export class ThreadHealth {
 	/** Records that the event loop has renewed something at this time. */
 	recordOwnRenewal(now: number): void {
 		this.#coveredSince = Math.min(this.#coveredSince, now);
-		if (this.#failure === undefined || this.#hasWarned) return;
+		if (this.#failure === undefined) {
+			this.#hasFailed = false;
+			return;
+		}
+		if (this.#hasWarned) return;
 
 		this.#hasWarned = true;
 		this.#warn(
