@@ -13,7 +13,7 @@ from doubledutch.call.flow import Send
 from doubledutch.errors import Problem
 from doubledutch.keeper.renewal import Renewal
 from doubledutch.keeper.schedule import Schedule
-from doubledutch.keeper.sessions import SessionLock, SessionReview, start_reviews
+from doubledutch.keeper.sessions import MAX_REVIEWS, SessionLock, SessionReview, start_reviews
 from doubledutch.keeper.validity import Validity
 from doubledutch.locks.releasing import UnconfirmedReleases
 from doubledutch.transport.wire import Reply, Response, TransportFailure
@@ -161,17 +161,20 @@ class ScheduleTest(KeeperCase):
 
     def test_lease_that_has_joined_early_is_retried_without_waiting_for_its_pause(self) -> None:
         self.without_jitter()
-        self.results["joins"] = FORBIDDEN
+        self.results = {"joins": FORBIDDEN, "joins too": FORBIDDEN}
         self.hold("first")
-        self.world.at(2, lambda: self.hold("joins"))
+        self.world.at(1, lambda: self.hold("joins"))
+        self.world.at(2, lambda: self.hold("joins too"))
         self.world.run(12)
-        self.assertEqual(self.times(), [10, 11.5])
+        self.assertEqual((self.times(), names_in(self.sent[1][1])), ([10, 11.5], ["joins", "joins too"]))
 
     def test_earlier_error_explains_the_expiry_better_than_a_timeout(self) -> None:
         self.script((0, problem(401, "unauthorized")))
-        renewal = self.hold()
+        renewals = [self.hold("a"), self.hold("b")]
         self.world.run(40)
-        self.assertIn("unauthorized", renewal.validity.why_lost())
+        for renewal in renewals:
+            self.assertIn("unauthorized", renewal.validity.why_lost())
+        self.assertEqual(self.losses, {"a": 29.7, "b": 29.7})
 
     def test_request_stays_open_for_its_longest_lease_and_for_at_least_one_try_timeout(self) -> None:
         for ttls, open_for in (([30], 19.7), ([1.5], 3), ([9, 10], 6.9)):
@@ -278,10 +281,12 @@ class ResultTest(KeeperCase):
 
     def test_only_its_own_result_ends_a_lease(self) -> None:
         self.results["gone"] = NOT_HELD | {"stopping": {"by": "ops"}}
+        self.results["gone too"] = NOT_HELD
         gone = self.hold("gone")
         self.hold("kept")
+        self.hold("gone too")
         self.world.run(100)
-        self.assertEqual(self.losses, {"gone": self.sent[0][0]})
+        self.assertEqual(self.losses, dict.fromkeys(("gone", "gone too"), self.sent[0][0]))
         assert gone.validity.problem is not None
         self.assertEqual((gone.validity.problem.code, gone.validity.problem.more["stopping"]), ("not_held", {"by": "ops"}))
 
@@ -377,6 +382,14 @@ class NodeTest(KeeperCase):
         self.assertEqual((self.hosts(), self.world.closed_idle), (["n0", "n1", "n1"], [(13, "n0")]))
         self.assertEqual(self.world.spared_within, [3], "a connection that has had a response since the request works")
 
+    def test_leaves_a_silent_node_after_the_shortest_patience_in_the_request(self) -> None:
+        self.script(None, 0)
+        self.hold("long")
+        self.world.at(8, lambda: self.hold("short", ttl=3))
+        self.world.run(9.6)
+        self.assertEqual([names_in(effect) for _, effect in self.sent], [["short", "long"], ["short"]])
+        self.assertEqual(self.hosts(), ["n0", "n1"])
+
     def test_keeps_the_connections_only_after_a_temporary_error(self) -> None:
         for reply, closed in ((problem(503, "overloaded"), []), (problem(404, "not_found"), [(11, "n0")])):
             with self.subTest(reply=reply):
@@ -389,10 +402,13 @@ class NodeTest(KeeperCase):
 
     def test_stays_at_a_node_that_has_renewed_something_since_the_overdue_request_was_sent(self) -> None:
         self.script(2.9, None, 0)
+        self.results["gone"] = NOT_HELD
+        self.hold("gone")
         self.hold("first")
         self.world.at(2.8, lambda: self.hold("second"))
         self.world.run(16)
         self.assertEqual((self.hosts(), self.world.closed_idle), (["n0"] * 3, []))
+        self.assertEqual(self.gaps()[1], 3, "the progress of another round does not restart the patience")
 
     def test_late_response_does_not_bring_it_back_from_a_newer_node(self) -> None:
         self.script(5, 0, 0)
@@ -410,13 +426,15 @@ class SessionTest(KeeperCase):
         self.releases = UnconfirmedReleases()
 
     def serve(self, delay: float, check_delay: float) -> None:
-        """Each probe finds its lock force-released."""
+        """Each probe finds its lock force-released, except for the lock "kept"."""
 
         def respond(effect: Send) -> Delayed:
             if effect.request.for_keeper:
                 return delay, self.success(effect)
             if effect.request.method == "GET":
                 return check_delay, response(200, {"locks": self.listing, "key_count": len(self.listing)})
+            if "/kept/" in effect.request.path:
+                return check_delay, response(200, {"token": 7, "ttl": 30, "expires_in": 30})
             return check_delay, problem(404, "not_held")
 
         self.network(respond)
@@ -451,6 +469,16 @@ class SessionTest(KeeperCase):
                 self.world.run(11)
                 self.assertEqual(self.others(), ["GET", *probes])
 
+    def test_lock_that_is_held_does_not_end_the_probes(self) -> None:
+        self.serve(0, 0)
+        self.listing = [{"token": 7, "held": True}]
+        probes = [protocol.renew(protocol.lock_target(name), "k") for name in ("kept", "db")]
+        locks = [SessionLock(7, probe, self.broken.append) for probe in probes]
+        session = self.hold("s", kind="session")
+        session.review = SessionReview(session, lambda: locks, self.releases.retry).run
+        self.world.run(11)
+        self.assertEqual(len(self.broken), 1)
+
     def test_long_check_delays_no_renewal_and_is_not_started_twice(self) -> None:
         self.serve(0, 2)
         self.open_session(list(range(50)))
@@ -460,6 +488,8 @@ class SessionTest(KeeperCase):
     def test_at_most_eight_sessions_of_a_response_are_checked_at_a_time(self) -> None:
         self.serve(0, 1)
         self.listing = [{"token": 7, "held": True}]
+        self.results["gone"] = NOT_HELD
+        self.hold("gone")
         for number in range(20):
             self.open_session([7], str(number))
         for until, checks in ((10.5, 8), (11.5, 16), (15, 20)):
@@ -467,19 +497,27 @@ class SessionTest(KeeperCase):
             self.assertEqual(len(self.others()), checks)
 
     def test_check_that_never_starts_does_not_prevent_the_next(self) -> None:
-        schedule = Schedule(self.open_session([1]))
+        schedules = [Schedule(self.open_session([1], name)) for name in ("s", "t")]
         for case in ("the runner fails, as with a MemoryError", "its task is cancelled before its first step"):
             with self.subTest(case):
-                schedule.is_in_review = False
-                flow = start_reviews(self.settings, [schedule], time_without_thread=0)
+                flow = start_reviews(self.settings, schedules, time_without_thread=0)
                 next(flow)
                 if "cancelled" in case:
                     job: concurrent.futures.Future[None] = concurrent.futures.Future()
+                    flow.send(job)
                     self.assertRaises(StopIteration, flow.send, job)
-                    self.assertTrue(schedule.is_in_review)
+                    self.assertEqual([schedule.is_in_review for schedule in schedules], [True, True])
                     job.cancel()
                 flow.close()
-                self.assertFalse(schedule.is_in_review)
+                self.assertEqual([schedule.is_in_review for schedule in schedules], [False, False])
+
+    def test_unexpected_error_in_a_check_does_not_skip_the_other_sessions(self) -> None:
+        reviews = [mock.Mock(side_effect=KeyError) for _ in range(MAX_REVIEWS + 1)]
+        for number, review in enumerate(reviews):
+            self.hold(str(number), kind="session").review = review
+        with self.assertLogs("doubledutch", "ERROR"):
+            self.world.run(11)
+        self.assertEqual({review.call_count for review in reviews}, {1})
 
     def test_check_ends_with_the_session(self) -> None:
         self.serve(0, 1000)
