@@ -99,6 +99,21 @@ class KeeperTest {
 	}
 
 	@Test
+	void silentRequestIsOverdueForItsShortestLeaseAndOpenForItsLongest() throws Exception {
+		lock("long", 30);
+		network.runUntil(8);
+		lock("short", 3);
+
+		Sent first = network.runUntilRequest(1);
+		Sent second = network.runUntilRequest(2);
+
+		assertEquals(List.of("short", "long"), first.names());
+		assertEquals(29.2 - first.at(), first.timeout(), 0.01);
+		assertEquals(List.of("short"), second.names());
+		assertEquals(List.of("a", "b"), network.hosts());
+	}
+
+	@Test
 	void swallowedRequestDoesNotCostALeaseAtASlowServerLater() throws Exception {
 		lock("long", 3600);
 		Sent swallowed = network.runUntilRequest(1);
@@ -158,7 +173,7 @@ class KeeperTest {
 	@CsvSource({"404, not_held, 1, true", "404, not_found, 1, true", "503, overloaded, 0, false"})
 	void failedRequestEndsNoLease(int status, String code, int warnings, boolean dropsConnections) throws Exception {
 		network.onRenewal = _ -> FakeNetwork.problem(status, code, 0);
-		Lease lease = lock("x", 30);
+		List<Lease> leases = List.of(lock("x", 30), lock("y", 30));
 
 		try (CapturedLog log = new CapturedLog()) {
 			network.runUntilRequest(4);
@@ -167,11 +182,13 @@ class KeeperTest {
 			assertEquals(warnings, log.containing(warning).size());
 		}
 
-		lease.check();
+		leases.forEach(Lease::check);
 		assertEquals(List.of("a", "b", "a", "b"), network.hosts());
 		assertEquals(dropsConnections ? network.hosts() : List.of(), network.dropped);
 		network.runUntil(30);
-		assertTrue(assertThrows(LeaseLostException.class, lease::check).getMessage().contains(code));
+		for (Lease lease : leases) {
+			assertTrue(assertThrows(LeaseLostException.class, lease::check).getMessage().contains(code));
+		}
 	}
 
 	@ParameterizedTest
@@ -179,8 +196,9 @@ class KeeperTest {
 	void otherResultIsDueInHalfThePatience(int status, String code, int expiresIn) throws Exception {
 		network.onRenewal = sent -> sent.results(_ -> Map.of("status", status, "code", code, "expires_in", expiresIn));
 		Lease lease = lock("x", 30);
+		lock("y", 30);
 
-		network.runUntilRequest(2);
+		assertEquals(2, network.runUntilRequest(2).names().size());
 
 		assertArrayEquals(new double[] {1.5}, network.gaps(), TICK);
 		assertEquals(29.2 - network.now(), lease.remaining().toMillis() / 1000d, 0.01);
@@ -235,14 +253,17 @@ class KeeperTest {
 	@Test
 	void keeperStaysAtANodeThatHasRenewedSinceTheSilentRequest() throws Exception {
 		lock("first", 24);
+		lock("gone", 24);
+		network.runUntil(3);
+		lock("second", 21);
 		Sent answered = network.runUntilRequest(1);
-		lock("second", 3);
-		network.runUntilRequest(2);
-		network.respond(answered, answered.renewed(24));
+		network.runUntil(network.runUntilRequest(2).at() + 0.1);
+		network.respond(answered, answered.results(name -> name.equals("gone") ? GONE : Map.of("status", 200, "expires_in", 24)));
 
 		network.runUntilRequest(3);
 
 		assertEquals(List.of("a", "a", "a"), network.hosts());
+		assertEquals(3, network.gaps()[1], TICK, "the progress of another round does not restart the patience");
 	}
 
 	@Test
@@ -449,7 +470,8 @@ class KeeperTest {
 				endsCheck.acquireUninterruptibly();
 			});
 		}
-		network.onRenewal = sent -> sent.renewed(30);
+		lock("gone", 30);
+		network.onRenewal = sent -> sent.results(name -> name.equals("gone") ? GONE : Map.of("status", 200, "expires_in", 30));
 
 		try {
 			network.runUntilRequest(1);

@@ -71,11 +71,14 @@ class SessionTest extends SharedServer {
 			Lease both = session.lock("shared/a", "shared/b");
 			Lease inner = session.lock("shared/a");
 			assertEquals(both.token(), inner.token());
+			Lease other = session.lock("shared/c");
 			server.breakHold("shared/b", "it hangs");
+			server.breakHold("shared/c", "it hangs");
 
 			session.afterRenewal();
 
 			assertFalse(both.isHeld());
+			assertFalse(other.isHeld());
 		}
 	}
 
