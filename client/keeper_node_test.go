@@ -75,19 +75,39 @@ func TestIdleKeeperStartsAtTheApplicationsNode(t *testing.T) {
 func TestKeeperStaysAtANodeThatHasRenewedMeanwhile(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *fixture) {
 		c := b.client()
-		b.lock(c, "x", TTL(30*time.Second)) // due after 9 to 10 s
-		time.Sleep(8500 * time.Millisecond)
-		b.lock(c, "y", TTL(9*time.Second)) // due after 11.2 to 11.5 s, and overdue 1.4 s later
+		b.lock(c, "x", TTL(24*time.Second)) // due after 7.2 to 8 s
+		b.lock(c, "broken", TTL(24*time.Second))
+		b.server.breakHold("broken")
+		time.Sleep(3 * time.Second)
+		b.lock(c, "y", TTL(21*time.Second)) // due after 9.3 to 10 s, and overdue 3 s later
 		sent := b.recordRenewals(func(req sentRenewals) fault {
 			if req.number == 0 {
-				return fault{responseLatency: 2550 * time.Millisecond}
+				return fault{responseLatency: 2900 * time.Millisecond}
 			}
 			return fault{blackHole: req.number == 1}
 		})
 
-		time.Sleep(5 * time.Second)
+		time.Sleep(10500 * time.Millisecond)
 		if got, want := hostsOf(sent()), []string{"a", "a", "a"}; !slices.Equal(got, want) {
-			t.Errorf("the renewals went to %v, want %v", got, want)
+			t.Fatalf("the renewals went to %v, want %v", got, want)
+		}
+		if got := gapsBetween(sent())[1]; got != 3000 { // the progress of another round does not count
+			t.Errorf("y was sent again after %d ms, want 3000", got)
+		}
+	})
+}
+
+func TestKeeperLeavesASilentNodeAfterTheShortestPatienceInTheRequest(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		c := b.client()
+		b.lock(c, "long", TTL(30*time.Second))
+		time.Sleep(7900 * time.Millisecond)
+		b.lock(c, "short", TTL(3*time.Second)) // due after 0.9 to 1 s, and overdue 0.5 s later
+		sent := b.recordRenewals(func(req sentRenewals) fault { return fault{blackHole: req.host == "a"} })
+
+		time.Sleep(1600 * time.Millisecond)
+		if got, want := hostsOf(sent()), []string{"a", "b"}; !slices.Equal(got, want) || len(sent()[0].locks) != 2 {
+			t.Errorf("got the requests %+v, want both leases at a, and then one request at b", sent())
 		}
 	})
 }

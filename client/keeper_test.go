@@ -192,11 +192,12 @@ func TestShortLeaseDoesNotHurryALongOne(t *testing.T) {
 	})
 }
 
-// This is the example in the comment on keeper. Only the shared request gets a response.
+// This is the example in the comment on keeper. Only the shared request gets a response, and only the
+// long lease keeps it open until then.
 func TestLeasesShareNoTimeLimit(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *fixture) {
 		b.mayExpire = true
-		c := b.client()
+		c := b.client(WithTryTimeout(2 * time.Second))
 		long := b.lock(c, "long", TTL(30*time.Second))
 		time.Sleep(8 * time.Second)
 		short := b.lock(c, "short", TTL(3*time.Second))
@@ -220,6 +221,7 @@ func TestPatienceShrinksTowardsTheDeadline(t *testing.T) {
 		c := b.client()
 		c.keeper.jitter = 1
 		lease := b.lock(c, "x", TTL(30*time.Second)) // valid for 29.2 s
+		other := b.lock(c, "y", TTL(30*time.Second))
 		sent := b.recordRenewals(always(fault{blackHole: true}))
 
 		<-lease.Lost()
@@ -229,8 +231,10 @@ func TestPatienceShrinksTowardsTheDeadline(t *testing.T) {
 		if got := gapsBetween(sent()); !slices.Equal(got, want) {
 			t.Errorf("the requests were %v ms apart, want %v", got, want)
 		}
-		if err := lease.Err(); !strings.Contains(err.Error(), "timed out") {
-			t.Errorf("got the error %v, want it to name the timeout", err)
+		for _, err := range []error{lease.Err(), other.Err()} {
+			if !strings.Contains(err.Error(), "timed out") {
+				t.Errorf("got the error %v, want it to name the timeout", err)
+			}
 		}
 	})
 }
@@ -295,6 +299,22 @@ func TestLeaseThatHasJoinedARequestIsRetriedWithIt(t *testing.T) {
 	})
 }
 
+func TestRequestsThatWereSentTogetherCountAsOneFailure(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		c := b.client()
+		for i := range 100 { // two requests
+			b.lock(c, fmt.Sprintf("%0400d", i), TTL(30*time.Second))
+		}
+		sent := b.recordRenewals(func(req sentRenewals) fault { return fault{refused: req.number < 4} })
+
+		time.Sleep(11 * time.Second)
+
+		if got, want := gapsBetween(sent()), []int64{0, 25, 0, 50, 0}; !slices.Equal(got, want) {
+			t.Errorf("the requests were %v ms apart, want %v", got, want)
+		}
+	})
+}
+
 func TestOtherResultIsRetriedInHalfThePatience(t *testing.T) {
 	for name, result := range map[string]any{
 		"a missing permission": problemResponse(403, "forbidden").body,
@@ -305,14 +325,19 @@ func TestOtherResultIsRetriedInHalfThePatience(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, b *fixture) {
-				lease := b.lock(b.client(), "x", TTL(30*time.Second))
-				sent := b.recordRenewals(always(fault{response: &fakeResponse{200, map[string]any{"results": []any{result}}}}))
+				c := b.client()
+				lease := b.lock(c, "x", TTL(30*time.Second))
+				b.lock(c, "y", TTL(30*time.Second))
+				sent := b.recordRenewals(always(fault{response: &fakeResponse{200, map[string]any{"results": []any{result, result}}}}))
 
 				time.Sleep(11900 * time.Millisecond)
 
 				wantValid(t, lease)
 				if got := gapsBetween(sent()); len(got) != 1 || got[0] != 1500 || lease.Remaining() > 18*time.Second {
 					t.Errorf("the requests were %v ms apart, and the lease has %v left", got, lease.Remaining())
+				}
+				if last := sent()[len(sent())-1]; len(last.locks) != 2 {
+					t.Errorf("the last request had only %v", last.locks)
 				}
 			})
 		})
