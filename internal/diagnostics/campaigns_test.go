@@ -2,6 +2,8 @@ package diagnostics
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -27,6 +29,28 @@ func visited(r *Recorder) map[string]Incidents {
 	all := map[string]Incidents{}
 	r.Each(func(name string, incidents Incidents) { all[name] = incidents })
 	return all
+}
+
+func TestEveryCampaignOfALogEntryIsRecorded(t *testing.T) {
+	var cmds []*command.Command
+	var outcomes []locktable.Outcome
+	var events []locktable.Event
+	for _, name := range []string{"won", "queued", "queued too", "ordinary"} {
+		cmds = append(cmds, command.FromAcquire(&command.Acquire{Name: name, Candidate: name != "ordinary"}))
+		if name == "won" {
+			outcomes = append(outcomes, locktable.Outcome{Code: locktable.Granted})
+			continue
+		}
+		outcomes = append(outcomes, locktable.Outcome{Code: locktable.Waiting})
+		events = append(events, locktable.Event{Kind: locktable.EventQueued, Lock: name})
+	}
+	r := NewRecorder(time.Now)
+
+	r.Applied(cmds, outcomes, events)
+
+	if got, want := slices.Sorted(maps.Keys(visited(r))), []string{"queued", "queued too", "won"}; !slices.Equal(got, want) {
+		t.Errorf("got campaigns for %q, want %q", got, want)
+	}
 }
 
 func TestCampaignsDoNotHideProblems(t *testing.T) {

@@ -1,6 +1,7 @@
 package diagnostics
 
 import (
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -16,7 +17,6 @@ func TestResourcesAreReportedNearTheirLimits(t *testing.T) {
 		"just below":       {map[locktable.Resource]uint64{locktable.ResourceText: 799, locktable.ResourceTasks: 799}, ""},
 		"text":             {map[locktable.Resource]uint64{locktable.ResourceText: 800}, "80% of the limit on text"},
 		"tasks":            {map[locktable.Resource]uint64{locktable.ResourceTasks: 800}, "80% of the limit on task records"},
-		"both":             {map[locktable.Resource]uint64{locktable.ResourceText: 850, locktable.ResourceTasks: 990}, "99% of the limit on task records"},
 		"into the reserve": {map[locktable.Resource]uint64{locktable.ResourceText: 1100}, "110% of the limit on text"},
 		"locks":            {map[locktable.Resource]uint64{locktable.ResourceLocks: 800}, "80% of the limit on locks (--max-locks)"},
 		"leases":           {map[locktable.Resource]uint64{locktable.ResourceClaims: 800}, "80% of the limit on leases and waiters (--max-leases)"},
@@ -33,6 +33,32 @@ func TestResourcesAreReportedNearTheirLimits(t *testing.T) {
 		case found[0].Kind != NearServerLimit || !found[0].NeedsAction() || !strings.HasPrefix(found[0].Summary, c.want):
 			t.Errorf("%s: got %+v, want an error that starts with %q", name, found[0], c.want)
 		}
+	}
+}
+
+func TestFullestResourceIsReportedForTheClusterAndForTheNode(t *testing.T) {
+	view := Cluster{
+		Self:        "n1",
+		Members:     []Member{{Name: "n1", Voter: true, Leader: true, Reachable: true}},
+		Connections: locktable.Capacity{Resource: ResourceConnections, Used: 900, Limit: 1000},
+		Capacities: []locktable.Capacity{
+			{Resource: locktable.ResourceText, Used: 850, Limit: 1000},
+			{Resource: locktable.ResourceTasks, Used: 990, Limit: 1000},
+			{Resource: locktable.ResourceLocks, Used: 860, Limit: 1000},
+			{Resource: ResourceWaitingRequests, Used: 810, Limit: 1000},
+		},
+	}
+
+	got := map[string]string{}
+	for _, finding := range view.Analyze(time.Now()) {
+		got[finding.Lock] = finding.Summary
+	}
+	want := map[string]string{
+		"cluster": "99% of the limit on task records is used",
+		"n1":      "90% of the limit on connections (--max-connections) is used",
+	}
+	if !maps.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

@@ -175,6 +175,8 @@ func TestReentrantLeasesAreOneLongLease(t *testing.T) {
 
 func TestChainEndsAtADeadHolder(t *testing.T) {
 	s, _, bob := newChain(t)
+	s.client("erin").hold("e").wait("a")
+	s.client("frank").wait("e")
 	bob.die()
 	s.pass(70 * time.Second)
 
@@ -182,7 +184,36 @@ func TestChainEndsAtADeadHolder(t *testing.T) {
 	if advice := s.longHold("b").Advice; !strings.Contains(advice, "--now --only-token 2") {
 		t.Errorf("the advice for the dead holder is %q", advice)
 	}
-	s.wantBlocked("a", `alice is blocked by "b", which is held by bob; 1 waiting`)
+	s.wantBlocked("a", `alice is blocked by "b", which is held by bob; 2 waiting`)
+	s.wantBlocked("e", `erin is blocked by "b", which is held by bob; 1 waiting`)
+}
+
+func TestChainEndsAtTheDeadHolderOfASubtreeLock(t *testing.T) {
+	s := newScene(t)
+	s.client("carol").hold("c")
+	backup := s.client("backup")
+	s.hold(&command.Acquire{Name: "t/", Tree: true, Session: backup.id})
+	backup.wait("c")
+	s.client("alice").hold("a").wait("t/x")
+	s.client("dave").wait("a")
+	s.pass(time.Minute)
+	backup.die()
+	s.pass(70 * time.Second)
+
+	s.wantBlocked("a", `alice is blocked by "t/x", which is blocked by backup on "t/"; 1 waiting`)
+}
+
+func TestChainPassesTheWaiterInFrontOfADeadHolder(t *testing.T) {
+	s := newScene(t)
+	reader := s.client("reader").share("b")
+	s.client("writer").wait("b")
+	s.wait(&command.Acquire{Name: "b", Mode: locktable.Shared, Session: s.client("alice").hold("a").id})
+	s.client("dave").wait("a")
+	s.pass(time.Minute)
+	reader.die()
+	s.pass(70 * time.Second)
+
+	s.wantBlocked("a", `alice is blocked by "b", which is held by reader; 1 waiting`)
 }
 
 func TestStoppingHolderThatWaitsIsNotSpared(t *testing.T) {
@@ -231,6 +262,19 @@ func TestCycleOfSessionsIsADeadlockOnceNoHolderCanMakeRoom(t *testing.T) {
 	if lock, _ := s.table.Lock("a", 1); lock.Holders[0].Owner != "bob" {
 		t.Errorf("got %+v, want bob to hold it", lock)
 	}
+}
+
+func TestAnyHolderOfASemaphoreCanMakeRoom(t *testing.T) {
+	s := newScene(t)
+	s.apply(command.FromPutLimit(&command.PutLimit{Name: "b", Slots: 3}), locktable.Done)
+	alice := s.client("alice").hold("a")
+	s.client("bob").hold("b").wait("a")
+	s.client("carol").hold("b")
+	s.client("dave").hold("b").wait("a")
+	alice.wait("b")
+	s.pass(time.Minute)
+
+	s.wantBlocked("a", `alice is blocked by "b", which is held by bob; 2 waiting`)
 }
 
 // countingTable counts the reads of each lock that take time linear in the waiters below it.

@@ -34,13 +34,13 @@ func requireLeaders(srv *servertest.Server, want map[string]float64) {
 
 func TestLeadersCountUnderTheirLongestPrefix(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		srv := servertest.Start(t, withPrefixes("shop/", "shop/outbox", "web/"))
+		srv := servertest.Start(t, withPrefixes("shop/", "shop/outbox", "web/", "work/"))
 		srv.OK("POST", "/v1/locks/web%2Forder", `{}`)
-		for _, name := range []string{"other", "shop/a", "shop/outbox", "shop/z"} {
+		for _, name := range []string{"other", "shop/a", "shop/outbox", "shop/z", "work/a"} {
 			campaign(srv, name, `{}`)
 		}
 
-		requireLeaders(srv, map[string]float64{"shop/": 2, "shop/outbox": 1, "web/": 0})
+		requireLeaders(srv, map[string]float64{"shop/": 2, "shop/outbox": 1, "web/": 0, "work/": 1})
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
@@ -79,6 +80,9 @@ func TestConnectionsUseTheirOldSecret(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				srv := startWithApp(t)
 				idle := connect(srv, port, nil, "old")
+				for range 5 { // these must not hide it
+					connect(srv, port, nil, servertest.CanaryAPIKey)
+				}
 				secret := rotateApp(srv)
 				time.Sleep(61 * time.Second)
 				requireOldSecret(srv, 1, port+" connection")
@@ -211,6 +215,27 @@ func TestNodesSendOnlyNamesDurationsAndAddressesDuringAnOverlap(t *testing.T) {
 	})
 }
 
+func TestNodesSendTheUseOfEveryAccessTokenWithAnOverlap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const overlaps = 201 // more than one message has room for
+		peers := &fakePeers{}
+		srv := startWithApp(t, func(cfg *server.Config) { cfg.Peers = peers })
+		for i := range overlaps {
+			token := servertest.NewToken(fmt.Sprint("team-", i), fmt.Sprint("new-", i), "lock:*")
+			old := servertest.NewToken("old", fmt.Sprint("old-", i))
+			token.OldSecrets = []*command.OldSecret{
+				{Sha256: old.GetSha256(), Sha1Twice: old.GetSha1Twice(), Expires: time.Now().Add(time.Hour).UnixNano()},
+			}
+			srv.PutToken(token)
+		}
+		peers.sentInRound() // discards the rounds that had only some of them
+
+		if got := strings.Count(peers.sentInRound(), `"token":"team-`); got != overlaps {
+			t.Errorf("got %d uses, want %d", got, overlaps)
+		}
+	})
+}
+
 func TestLaterUseOfAnOldSecretWins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		peers := &fakePeers{}
@@ -224,7 +249,7 @@ func TestLaterUseOfAnOldSecretWins(t *testing.T) {
 			kind    string
 		}{
 			{`[{"token":"app","idle":90000000000,"client":"request from a"}]`, 60, "request"}, // before this node's start
-			{`[{"token":"app","idle":20000000000,"client":"event stream from b"}]`, 20, "event stream"},
+			{`[{"token":"unknown","idle":0},{"token":"app","idle":20000000000,"client":"event stream from b"}]`, 20, "event stream"},
 			{`[{"token":"app","idle":30000000000,"client":"request from c"}]`, 20, "event stream"},
 			{`[{"token":"unknown","idle":0}]`, 20, "event stream"},
 			{`[{"token":"app","idle":"corrupt"}]`, 20, "event stream"},

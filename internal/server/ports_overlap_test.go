@@ -22,6 +22,7 @@ func TestConnectionsOfAnOldSecretLastAsLongAsTheOverlap(t *testing.T) {
 					srv.PutToken(servertest.NewToken("app", "old", "lock:*"))
 					earlier, moved := connect(srv, port, nil, "old"), connect(srv, port, nil, "old")
 
+					srv.OK("POST", "/v1/tokens/app/rotate", `{"keep_old":10}`, admin...) // so that it has two old secrets
 					secret := fmt.Sprint(srv.OK("POST", "/v1/tokens/app/rotate", `{"keep_old":10}`, admin...)["secret"])
 
 					later := connect(srv, port, nil, "old")

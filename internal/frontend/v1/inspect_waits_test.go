@@ -16,9 +16,9 @@ func TestLockNamesWhatEachHolderWaitsFor(t *testing.T) {
 		srv.AddToken("web", "lock:web-*")
 		admin := bearer("admin")
 
-		// All three have the same owner, which proves nothing about a wait.
+		// All four have the same owner, which proves nothing about a wait.
 		var tokens []any
-		for _, awaited := range []string{"", "web-cache", "db"} {
+		for _, awaited := range []string{"", "queue", "web-cache", "db"} {
 			session := fmt.Sprintf(`"session":%q`, srv.OK("POST", "/v1/sessions", `{"owner":"reader"}`, admin...)["id"])
 			tokens = append(tokens, srv.OK("POST", "/v1/locks/web-1", `{"mode":"shared",`+session+`}`, admin...)["token"])
 			if awaited == "" {
@@ -32,12 +32,12 @@ func TestLockNamesWhatEachHolderWaitsFor(t *testing.T) {
 			srv.AwaitWaiters(awaited, 1)
 		}
 
-		for caller, last := range map[string]string{"admin": "db", "web": ""} {
+		for caller, names := range map[string][3]string{"admin": {"queue", "web-cache", "db"}, "web": {"", "web-cache", ""}} {
 			var got []string
 			for _, wait := range parts(t, srv.OK("GET", "/v1/locks/web-1", "", bearer(caller)...), "waiting_holders") {
 				got = append(got, fmt.Sprint(wait["token"], wait["waits_for"]))
 			}
-			want := []string{fmt.Sprint(tokens[1], "web-cache"), fmt.Sprint(tokens[2], last)}
+			want := []string{fmt.Sprint(tokens[1], names[0]), fmt.Sprint(tokens[2], names[1]), fmt.Sprint(tokens[3], names[2])}
 			if !slices.Equal(got, want) {
 				t.Errorf("%s got %q, want %q", caller, got, want)
 			}

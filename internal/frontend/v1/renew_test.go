@@ -255,11 +255,11 @@ func TestOneReadExplainsAllFailedRenewals(t *testing.T) {
 	})
 }
 
-// lastRejectingBackend has no room in its queue for the last command of a batch.
-type lastRejectingBackend struct{ server.Backend }
+// secondRejectingBackend has no room in its queue for the second command of a batch.
+type secondRejectingBackend struct{ server.Backend }
 
-func (b lastRejectingBackend) ProposeAll(ctx context.Context, batch []node.Proposal) {
-	batch[len(batch)-1].Err = node.ErrOverloaded
+func (b secondRejectingBackend) ProposeAll(ctx context.Context, batch []node.Proposal) {
+	batch[1].Err = node.ErrOverloaded
 	b.Backend.ProposeAll(ctx, batch)
 }
 
@@ -294,9 +294,10 @@ func TestErrorOfTheNodeIsNoResultOfARenewal(t *testing.T) {
 		srv := servertest.Start(t)
 		srv.Hold("a", 1, "")
 		srv.Hold("b", 2, "")
-		srv.UseBackend(lastRejectingBackend{srv.Backend})
+		srv.Hold("c", 3, "")
+		srv.UseBackend(secondRejectingBackend{srv.Backend})
 
 		srv.Problem(servertest.StatusOf(apierr.CodeOverloaded), apierr.CodeOverloaded,
-			"POST", "/v1/renew", renewalsBody(lockOf("a", 1), lockOf("b", 2)))
+			"POST", "/v1/renew", renewalsBody(lockOf("a", 1), lockOf("b", 2), lockOf("c", 3)))
 	})
 }

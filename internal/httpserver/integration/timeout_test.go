@@ -187,7 +187,7 @@ func TestScarcitySparesTheConnectionOfARenewal(t *testing.T) {
 		"a lock key":           {[]string{post("/v1/holds/renew", lock)}, true},
 		"a task":               {[]string{post("/v1/tasks/t/renew", task)}, true},
 		"a session":            {[]string{post("/v1/sessions/"+session+"/renew", "")}, true},
-		"one of several":       {[]string{post("/v1/renew", `{"renewals":[{"session":"`+session+`"},`+unknown+`]}`)}, true},
+		"one of several":       {[]string{post("/v1/renew", `{"renewals":[`+unknown+`,{"session":"`+session+`"},`+unknown+`]}`)}, true},
 		"beside the fast path": {[]string{post("/v1/locks/a/renew", lock+strings.Repeat(" ", 5000))}, true},
 
 		"a failed renewal":          {[]string{post("/v1/locks/b/renew", lock)}, false},

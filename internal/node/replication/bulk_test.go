@@ -106,11 +106,15 @@ func TestSmallerRequestsPassBulkRequests(t *testing.T) {
 // The client may have acquired the lock again with the same value, and a late command would end or
 // shorten that lease.
 func TestRedisCommandsAreNeverOvertaken(t *testing.T) {
+	mixed := groupOf(plainRenewal, 40)
+	mixed.requests[20].cmd = command.FromConditional(&command.Conditional{Name: "a"})
+
 	for name, earlier := range map[string]*group{
 		"pipelined acquires": groupOf(command.FromAcquire(&command.Acquire{Name: "a"}), 40),
 		"pipelined releases": groupOf(command.FromConditional(&command.Conditional{Name: "a"}), 40),
 		"pipelined renewals": groupOf(command.FromConditional(&command.Conditional{Name: "a", Ttl: 1}), 40),
 		"Redisson's renewal": groupOf(renewalTxn(100), 1),
+		"a mixed pipeline":   mixed,
 	} {
 		t.Run(name, func(t *testing.T) {
 			q := newQueue()
@@ -173,6 +177,21 @@ func TestFloodCannotStarveLargeRequests(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestSmallestAndOldestRequestsTakeTurns(t *testing.T) {
+	var waiting waitingBulk
+	for _, size := range []int{100, 450, 2, 2} {
+		waiting.add(groupOf(plainRenewal, size), 0)
+	}
+
+	var got []int
+	for waiting.commands > 0 {
+		got = append(got, len(waiting.next().requests))
+	}
+	if want := []int{2, 100, 2, 450}; !slices.Equal(got, want) {
+		t.Errorf("the requests have entered in the order %v, want %v", got, want)
 	}
 }
 
@@ -259,17 +278,19 @@ func TestBulkRequestTimesOutWithoutStall(t *testing.T) {
 	})
 }
 
-// timeOutBulkRequest returns a full queue in which a request of 450 renewals has just timed out.
+// timeOutBulkRequest returns a full queue in which requests of 450 and 2,000 renewals have just timed out.
 func timeOutBulkRequest(t *testing.T, isLeader bool) *queue {
 	t.Helper()
 	q := newQueue()
 	q.isLeader = func() bool { return isLeader }
 	putRenewals(q, 1, maxBatch)
-	late := putRenewals(q, 1, 450)[0]
+	late := slices.Concat(putRenewals(q, 1, 450), putRenewals(q, 1, 2000))
 
 	time.Sleep(maxBulkWait)
 	q.expireWaiting(q.now())
-	assertRejected(t, late, errNoTurn)
+	for _, g := range late {
+		assertRejected(t, g, errNoTurn)
+	}
 	return q
 }
 
