@@ -204,7 +204,7 @@ test("the dialogs that end one lease of a dead run lead to the other", async (t)
 	assert.equal(await page.evaluate(() => document.activeElement.name), "reason");
 	assert.match(await dialog.innerText(), /"Now" ends only the claim\. Any lock that host-1 holds/);
 	await dialog.getByRole("link", { name: "host-1" }).click();
-	await page.getByRole("table", { name: "Locks" }).getByRole("link", { name: "backup" }).waitFor();
+	await page.getByRole("table", { name: "Locks" }).locator('a[href="#/lock/backup"]').waitFor();
 });
 
 test("a handover says that it has only ended a force-released lease", async (t) => {

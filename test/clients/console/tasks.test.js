@@ -298,16 +298,17 @@ test("a retry that cannot get its lock leaves the failed attempt's facts, and li
 		["backup", "db", ["db", "--once", "backup"]],
 		["export", "orders", ["--lock", "cache", "--lock", "orders", "--once", "export"]],
 	]) {
-		const dead = { owner: "dead-host", ttl: 600, metadata: name + ".sh" };
+		const metadata = name + ".sh"; // all hosts of a job run the same command
+		const dead = { owner: "dead-host", ttl: 600, metadata };
 		const { key } = await server.acquire(lock, dead);
 		const { token } = await server.request("POST", "/v1/tasks/" + name, { ...dead, every: year, retry_delay: 0 });
 		await server.request("POST", `/v1/tasks/${name}/stop`, { token, owner: "Bob", reason: "dead", now: true });
 		const stopped = await server.request("GET", "/v1/tasks/" + name);
 
 		// A replica reserves the claim and gives it up. A call from a crontab tries the lock first.
-		const reserved = await server.request("POST", "/v1/tasks/" + name, { owner: "healthy-host", every: year }, { "Task-Reserve": "true" });
+		const reserved = await server.request("POST", "/v1/tasks/" + name, { owner: "healthy-host", every: year, metadata }, { "Task-Reserve": "true" });
 		await server.request("POST", `/v1/tasks/${name}/fail`, { key: reserved.key });
-		await server.command("run", ...flags, "--every", year + "s", "--nonblock", "--", "true");
+		await server.command("run", ...flags, "--every", year + "s", "--reason", metadata, "--nonblock", "--", "true");
 
 		const page = await open(t, server.url + "/#/task/" + name);
 		assert.equal(await fact(page, "Owner").innerText(), "dead-host", name);
