@@ -19,9 +19,11 @@
   close: final
   steps:
     - {op: acquire, lock: $a, lease: l}
+    - {op: acquire, lock: $c, lease: other}
     - {op: check, lease: l}
     - {op: close}
     - {op: check, lease: l, want: closed}
+    - {op: check, lease: other, want: closed}
     - {op: acquire, lock: $b, want: closed}
     - {op: inspect, name: $a, want: closed}
     - {op: state, name: $b, want: {held: false}}
