@@ -163,8 +163,8 @@
     - {op: pause, after: 2.5}
     - {op: change_ttl, name: $a, key: "{key}", ttl: 4}
     - {op: pause, after: 4.5}
-    - {op: rival, name: $a, want: held}
     - {op: check, lease: l}
+    - {op: rival, name: $a, want: held}
 
 # The first holder puts the TTL back before the second has renewed the lease.
 - name: take-over counts the requested TTL
@@ -175,8 +175,8 @@
     - {op: acquire, lock: $a, key: "{key}", ttl: 4, lease: second}
     - {op: change_ttl, name: $a, key: "{key}", ttl: 4}
     - {op: pause, after: 4.5}
-    - {op: rival, name: $a, want: held}
     - {op: check, lease: second}
+    - {op: rival, name: $a, want: held}
 
 # Both leases have the same fencing token, which the session's listing therefore still has.
 - name: reentrant lease hides no force-release
