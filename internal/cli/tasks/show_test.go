@@ -43,6 +43,13 @@ func TestShowEndsWithTheReplicas(t *testing.T) {
 	}
 }
 
+func TestShowGivesTheFencingTokenOfTheRunToSettle(t *testing.T) {
+	got := show(t, `"token":9,"to_settle":{"outcome":"unknown","fencing_token":7}`)
+	if want := "TO SETTLE the last attempt (unknown), with --token 7\n"; !strings.Contains(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestShowNamesTheZoneOfTheNextRun(t *testing.T) {
 	hostZone := time.Local
 	t.Cleanup(func() { time.Local = hostZone })

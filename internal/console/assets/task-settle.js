@@ -17,7 +17,7 @@ const verdicts = {
 
 /**
  * Says which run a verdict changes. That need not be the run that "Task overdue" names.
- * @param {import("./types.js").Run} run
+ * @param {import("./types.js").RunToSettle} run
  */
 function describeRun({ outcome, scheduled }) {
   if (outcome === "missed") {
@@ -54,7 +54,7 @@ export function settleButton(task, done) {
   const run = task.to_settle;
   if (!run || !isAllowed("task", task.name)) return false;
 
-  const { outcome, token } = run;
+  const { outcome, fencing_token: token } = run;
   const record = task.schedule ? "history" : "server log";
   const settle = () => {
     confirmAction(

@@ -23,8 +23,8 @@ func (j *job) settleAsConcluded(want, verdict string) {
 	wantFields(j.T, run, want)
 
 	body := `{"verdict":"` + verdict + `"`
-	if run["token"] != nil {
-		body += `,"token":` + servertest.FencingToken(run)
+	if token, hasToken := run["fencing_token"].(float64); hasToken {
+		body += fmt.Sprintf(`,"token":%.0f`, token)
 	}
 	if settled := j.srv.OK("POST", "/v1/tasks/t/settle", body+"}"); run["scheduled"] != nil {
 		wantFields(j.T, settled, fmt.Sprint("scheduled=", run["scheduled"]))
@@ -85,7 +85,7 @@ func TestRunToSettleIsAcceptedAndLeavesNothingToSettle(t *testing.T) {
 		"a missed run": {func(j *job) {
 			j.succeed(nightly)
 			j.at("11-06 09:00")
-		}, "outcome=missed token=<nil> scheduled=<nil>"},
+		}, "outcome=missed fencing_token=<nil> scheduled=<nil>"},
 		"a requested retry that is blocked": {func(j *job) {
 			j.lose(nightlyAtMostOnce)
 			j.settleAsConcluded("outcome=unknown", "retry")
@@ -120,7 +120,7 @@ func TestBlockedRetryKeepsTheFencingTokenThatSettlesIt(t *testing.T) {
 
 		j.giveUpReservation(nightly)
 		wantFields(t, j.show(), "state=blocked owner=host")
-		if got := servertest.FencingToken(part(t, j.show(), "to_settle")); got != token {
+		if got := fmt.Sprintf("%.0f", part(t, j.show(), "to_settle")["fencing_token"]); got != token {
 			t.Errorf("got the fencing token %s, want %s", got, token)
 		}
 		j.reject("settle", `{"verdict":"done"}`, "pass its fencing token "+token)
