@@ -69,7 +69,7 @@ class NoServerByDefaultTest {
 	class ServerInTheApplicationsFile {
 		@Test
 		void callsFailWithTheRemedy(@Autowired DoubleDutch dd, @Autowired LockProvider shedLock) {
-			assertOffline(() -> dd.lock("shop/printer"));
+			assertOffline(() -> dd.tryLock("shop/printer"));
 			assertOffline(() -> dd.once("shop/migration", () -> {}));
 			assertOffline(() -> shedLock.lock(new LockConfiguration(Instant.now(), "cleanup", HOUR, Duration.ZERO)));
 		}
@@ -90,7 +90,7 @@ class NoServerByDefaultTest {
 	class ServerInTheJsonVariable {
 		@Test
 		void isNotReached(@Autowired DoubleDutch dd) {
-			assertOffline(() -> dd.lock("shop/printer"));
+			assertOffline(() -> dd.tryLock("shop/printer"));
 		}
 	}
 
