@@ -4,6 +4,6 @@ import jpa.JpaCounterService;
 /** Like {@link Main}, for the example with JPA. */
 public class JpaMain {
 	public static void main(String[] args) {
-		Driver.serve(JpaApplication.class, context -> context.getBean(JpaCounterService.class)::increment);
+		LineProtocol.serve(JpaApplication.class, context -> context.getBean(JpaCounterService.class)::increment);
 	}
 }

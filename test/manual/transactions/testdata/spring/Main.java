@@ -17,7 +17,7 @@ public class Main {
 	}
 
 	public static void main(String[] args) {
-		Driver.serve(Main.class, context -> List.of(args).contains("wrong-order")
+		LineProtocol.serve(Main.class, context -> List.of(args).contains("wrong-order")
 				? context.getBean(LockInsideTransaction.class)::increment
 				: context.getBean(CounterService.class)::increment);
 	}

@@ -5,8 +5,8 @@ import org.springframework.boot.SpringApplication;
 import org.springframework.context.ApplicationContext;
 
 /** Starts an application, and calls one of its beans by the line protocol that doc.go describes. */
-final class Driver {
-	private Driver() {}
+final class LineProtocol {
+	private LineProtocol() {}
 
 	static void serve(Class<?> application, Function<ApplicationContext, Runnable> findIncrement) {
 		PrintStream replies = System.out;
