@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/client/ddtest"
@@ -93,4 +94,34 @@ func TestInSessionOf(t *testing.T) {
 		wantErr(t, l.Unlock(ctx), client.ErrLost)
 		unlock(t, must[*client.Lease](t)(c.TryLock(ctx, "x")))
 	})
+}
+
+// The session's TTL may have been raised for a moment, so it counts only as far as the caller expects it.
+func TestTTLInSessionOf(t *testing.T) {
+	for _, test := range []struct{ given, want time.Duration }{
+		{given: 0, want: client.DefaultTTL},
+		{given: 5 * time.Minute, want: 5 * time.Minute},
+		{given: time.Hour, want: 10 * time.Minute},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c, ctx := open(t), within(t)
+			s := must[*client.Session](t)(c.Open(ctx, client.TTL(10*time.Minute)))
+			inSession, ttl := client.InSessionOf(s.ID()), client.TTL(test.given)
+
+			lease := must[*client.Lease](t)(c.Lock(ctx, "x", inSession, ttl))
+			claim, _, err := c.Claim(ctx, "job", inSession, ttl)
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			for _, left := range []time.Duration{lease.Remaining(), claim.Remaining()} {
+				if left < test.want*9/10 || left > test.want {
+					t.Errorf("with the TTL %v, got %v left, want nearly %v", test.given, left, test.want)
+				}
+			}
+			if err := s.End(ctx); err != nil {
+				t.Error(err)
+			}
+		})
+	}
 }

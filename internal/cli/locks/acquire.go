@@ -47,6 +47,10 @@ One lock key renews and releases all locks that were acquired together, under an
 
 // AfterApply resolves the flags for the mode, and validates the request.
 func (a *AcquireCmd) AfterApply(ctx *kong.Context) error {
+	if err := CheckSessionTTL(a.Session, a.TTL); err != nil {
+		return err
+	}
+
 	sources := cmdutil.NewSources(ctx)
 	if err := sources.PickOne("mode", "shared", "exclusive"); err != nil {
 		return err
@@ -56,6 +60,14 @@ func (a *AcquireCmd) AfterApply(ctx *kong.Context) error {
 		return err
 	}
 	return errors.New(`expected "<name>" or --any`)
+}
+
+// CheckSessionTTL rejects --ttl with --session, because it would have no effect.
+func CheckSessionTTL(session cmdutil.Secret, ttl cmdutil.PositiveDuration) error {
+	if session.Reveal() != "" && ttl.Value() != 0 {
+		return errors.New("--ttl cannot be combined with --session, because the session's TTL applies")
+	}
+	return nil
 }
 
 func (a *AcquireCmd) Run(console *cmdutil.Console) error {
