@@ -56,6 +56,10 @@ class _SkippedJobs:
             "dd_server (-p doubledutch.testing); with a test server of your own, pass -p no:doubledutch instead"
         )
 
-    def pytest_unconfigure(self) -> None:
-        """A program that has called `pytest.main` may go on to start its jobs."""
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_load_initial_conftests(self, early_config: pytest.Config) -> None:
+        """A program that has called `pytest.main` may go on to start its jobs, even after a usage error."""
+        early_config.add_cleanup(self._restore_hook)
+
+    def _restore_hook(self) -> None:
         hooks.adopt_job = self._previous_hook

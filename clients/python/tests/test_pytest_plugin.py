@@ -77,6 +77,8 @@ import pytest
 from application import runs
 assert pytest.main(["-Werror"]) == pytest.ExitCode.OK
 assert runs("after-pytest")
+assert pytest.main(["--no-such-flag"]) == pytest.ExitCode.USAGE_ERROR
+assert runs("after-usage-error")
 """
 
 
