@@ -32,6 +32,14 @@ func (m *model) openLimit(lock string) *mLimit {
 	return nil
 }
 
+// slotsFor returns the size that applies to a request.
+func (l *mLimit) slotsFor(spec mLockSpec) uint32 {
+	if l.open && l.paused && spec.GetPer() > 0 {
+		return spec.GetSlots()
+	}
+	return l.slots
+}
+
 // perFor returns the window that applies to a request for the given one.
 func (l *mLimit) perFor(requested int64) int64 {
 	if l.open {
@@ -213,12 +221,12 @@ func (m *model) limited(cmd *command.Acquire) *command.Acquire {
 	cmd = proto.CloneOf(cmd)
 	for _, limit := range m.limits {
 		if limit.lock == cmd.GetName() && cmd.GetSet() == nil {
-			cmd.Slots = limit.slots
+			cmd.Slots = limit.slotsFor(cmd)
 			cmd.Per = limit.perFor(cmd.GetPer())
 		}
 		for _, member := range cmd.GetSet() {
 			if limit.lock == member.GetName() {
-				member.Slots = limit.slots
+				member.Slots = limit.slotsFor(member)
 				member.Per = limit.perFor(member.GetPer())
 			}
 		}
@@ -243,7 +251,7 @@ func (m *model) checkFit(lock string, spec mLockSpec) *Outcome {
 	outcome := Outcome{}
 	switch {
 	case m.known(lock) && m.isTree(lock) != spec.GetTree(),
-		fixed && (slots != spec.GetSlots() || per != time.Duration(spec.GetPer()) && m.openLimit(lock) == nil),
+		fixed && m.openLimit(lock) == nil && (slots != spec.GetSlots() || per != time.Duration(spec.GetPer())),
 		spec.GetSlots() > 0 && spec.GetMode() == Shared:
 		outcome = m.mismatch(lock)
 	case spec.GetSlots() == 0 && spec.GetTake() > 1:

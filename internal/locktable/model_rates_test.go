@@ -87,6 +87,7 @@ func (m *model) setRate(lock string, slots uint32, per time.Duration) {
 func (m *model) fixKind(claim *mClaim) {
 	if limit := m.openLimit(claim.lock); limit != nil {
 		limit.open = false
+		limit.slots = claim.slots
 		limit.per = claim.per
 		m.setRate(claim.lock, claim.slots, claim.per)
 	}
