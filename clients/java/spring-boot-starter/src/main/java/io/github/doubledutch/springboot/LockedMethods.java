@@ -5,14 +5,17 @@ import java.lang.reflect.Proxy;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import org.springframework.aop.framework.autoproxy.AbstractAdvisorAutoProxyCreator;
 import org.springframework.aop.support.AopUtils;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.beans.factory.support.AbstractBeanFactory;
 import org.springframework.core.MethodClassKey;
 import org.springframework.core.MethodIntrospector;
 import org.springframework.core.PriorityOrdered;
 import org.springframework.core.annotation.AnnotatedElementUtils;
 import org.springframework.core.env.Environment;
+import org.springframework.util.ClassUtils;
 
 /**
  * The application's methods with {@link WithLock}. It checks them when their bean is created, so that a
@@ -34,11 +37,37 @@ final class LockedMethods implements BeanPostProcessor, PriorityOrdered {
 
 	@Override
 	public Object postProcessBeforeInitialization(Object bean, String beanName) {
-		if (!checkedClasses.contains(bean.getClass())) {
-			MethodIntrospector.selectMethods(bean.getClass(), this::parse);
-			checkedClasses.add(bean.getClass());
-		}
+		check(bean.getClass());
 		return bean;
+	}
+
+	/** The product of a factory bean, such as a Spring Data repository, gets only this callback. */
+	@Override
+	public Object postProcessAfterInitialization(Object bean, String beanName) {
+		check(bean.getClass());
+		return bean;
+	}
+
+	private void check(Class<?> type) {
+		if (checkedClasses.contains(type)) return;
+
+		MethodIntrospector.selectMethods(type, this::parse);
+		rejectHiddenAnnotations(type);
+		checkedClasses.add(type);
+	}
+
+	/** Spring misses an interface's annotation if the method comes from a superclass without that interface. */
+	private static void rejectHiddenAnnotations(Class<?> type) {
+		for (Class<?> implemented : ClassUtils.getAllInterfacesForClassAsSet(type)) {
+			for (Method declared : implemented.getMethods()) {
+				if (!declared.isAnnotationPresent(WithLock.class)) continue;
+
+				Method implementation = AopUtils.getMostSpecificMethod(declared, type);
+				if (!AnnotatedElementUtils.hasAnnotation(implementation, WithLock.class)) {
+					throw unusable(declared, "it does not apply to " + implementation + "; override it in " + type.getName());
+				}
+			}
+		}
 	}
 
 	/** Returns the annotated method that a call of {@code method} runs in an object of this class. */
@@ -56,11 +85,25 @@ final class LockedMethods implements BeanPostProcessor, PriorityOrdered {
 		if (annotation == null) return null;
 
 		try {
+			rejectEarlyBean();
 			rejectOpenInView();
 			return LockedMethod.of(method, annotation, environment);
 		} catch (IllegalArgumentException e) {
-			// Spring Boot reports the root cause, which must therefore name the method.
-			throw new IllegalStateException("cannot use @WithLock on " + method + ": " + e.getMessage());
+			throw unusable(method, e.getMessage());
+		}
+	}
+
+	/** It has no cause, because Spring Boot reports the root cause, which must name the method. */
+	private static IllegalStateException unusable(Method method, String reason) {
+		return new IllegalStateException("cannot use @WithLock on " + method + ": " + reason);
+	}
+
+	/** A bean that a post-processor needs may be created before the auto-proxy creator is in place. */
+	private void rejectEarlyBean() {
+		if (beans instanceof AbstractBeanFactory factory
+				&& factory.getBeanPostProcessors().stream().noneMatch(AbstractAdvisorAutoProxyCreator.class::isInstance)) {
+			throw new IllegalArgumentException("a BeanPostProcessor needs its bean before Spring can create a proxy;"
+					+ " inject it there with @Lazy");
 		}
 	}
 
