@@ -94,6 +94,23 @@ class NoServerByDefaultTest {
 		}
 	}
 
+	/** Stands for the client's fallback to DOUBLEDUTCH_SERVER, which a test cannot set. */
+	static class Fallback {
+		@Bean
+		DoubleDutch.Builder builder() {
+			return DoubleDutch.builder(PRODUCTION.url());
+		}
+	}
+
+	@Nested
+	@SpringBootTest(classes = {Fallback.class, Application.class}, properties = "doubledutch.client.servers=")
+	class EmptyProperty {
+		@Test
+		void namesNoServer(@Autowired DoubleDutch dd) {
+			assertOffline(() -> dd.lock("shop/scanner"));
+		}
+	}
+
 	@Nested
 	@SpringBootTest(classes = Application.class, properties = "doubledutch.client.servers=${production.url}")
 	class ServerThatTheTestNames {

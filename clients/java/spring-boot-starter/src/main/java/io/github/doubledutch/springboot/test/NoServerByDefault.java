@@ -60,7 +60,8 @@ record NoServerByDefault() implements ContextCustomizerFactory, ContextCustomize
 
 		private boolean testNamesServer() {
 			List<String> servers = Binder.get(environment).bind(SERVERS, Bindable.listOf(String.class)).orElse(List.of());
-			return !servers.contains(PLACEHOLDER);
+			// With an empty list, the client would fall back on DOUBLEDUTCH_SERVER.
+			return !servers.isEmpty() && !servers.contains(PLACEHOLDER);
 		}
 	}
 }
