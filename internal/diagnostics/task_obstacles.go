@@ -49,11 +49,10 @@ func LastStoppedAttempt(report *task.Report, ended time.Time) (attempt StoppedAt
 		return attempt, false // a reserved claim has replaced the attempt's owner
 	}
 
-	// Without a history, the verdict "retry" erases how the attempt has ended. It may have been stopped,
-	// but that is too little to suspect all of its owner's leases that have no metadata.
-	mayHaveBeenStopped := report.Status == task.Open && report.Attempts == 0 && !report.Recurring && report.Metadata != ""
+	// Without a history, a verdict erases how the attempt has ended. It then does not count as stopped,
+	// because most such attempts have simply failed, on a host whose other leases are alive.
 	attempt = StoppedAttempt{Owner: report.Owner, Metadata: report.Metadata, Ended: ended}
-	return attempt, mayHaveBeenStopped || strings.HasPrefix(report.Text, task.StoppedPrefix)
+	return attempt, strings.HasPrefix(report.Text, task.StoppedPrefix)
 }
 
 // lastAttempt returns the past run whose attempt has started last, or nil.

@@ -115,9 +115,15 @@ func TestBlockersAfterAStoppedAttempt(t *testing.T) {
 		}, "unknown db"},
 		"the verdict retry": {func(h *deadHost) {
 			h.lease("db", migration)
-			token := h.stopAttempt("t", migration+`,"at_most_once":true`)
+			token := h.stopAttempt("t", yearly+migration+`,"at_most_once":true`)
 			h.srv.OK("POST", "/v1/tasks/t/settle", `{"verdict":"retry","token":`+token+`}`)
 		}, "blocked db"},
+		"the verdict retry after an ordinary failure": {func(h *deadHost) {
+			h.lease("payroll", migration)
+			failAttempt(h.srv, "t", `{"max_attempts":1,`+migration+`}`)
+			token := servertest.FencingToken(h.srv.OK("GET", "/v1/tasks/t", ""))
+			h.srv.OK("POST", "/v1/tasks/t/settle", `{"verdict":"retry","token":`+token+`}`)
+		}, "open"},
 		"the verdict done": {func(h *deadHost) {
 			h.lease("db", migration)
 			token := h.stopAttempt("t", yearly+migration)
