@@ -37,6 +37,7 @@ func TestBrowserSetups(t *testing.T) {
 func runInBrowser(t *testing.T, pattern string, least int) {
 	t.Helper()
 	prereq.Tool(t, "node")
+	prereq.Tool(t, "python3") // for the jobs of a library
 	chromium := prereq.Tool(t, "chromium")
 	if _, err := os.Stat("node_modules/playwright-core"); err != nil {
 		prereq.Missing(t, "playwright-core in test/clients/console (npm ci)")
