@@ -2,7 +2,6 @@ package diagnostics
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
@@ -42,7 +41,7 @@ func LastStoppedAttempt(report *task.Report, ended time.Time) (attempt StoppedAt
 	// The history has no metadata, but a later claim of the same job usually has the same.
 	if run := lastAttempt(report); run != nil {
 		attempt = StoppedAttempt{Owner: run.Owner, Metadata: report.Metadata, Ended: wall(run.Started).Add(run.Duration)}
-		return attempt, run.Outcome != task.RunSucceeded && strings.HasPrefix(run.Text, task.StoppedPrefix)
+		return attempt, run.Outcome != task.RunSucceeded && task.IsStopError(run.Text)
 	}
 
 	if report.Status == task.Running || report.Status == task.Done {
@@ -52,7 +51,7 @@ func LastStoppedAttempt(report *task.Report, ended time.Time) (attempt StoppedAt
 	// Without a history, a verdict erases how the attempt has ended. It then does not count as stopped,
 	// because most such attempts have simply failed, on a host whose other leases are alive.
 	attempt = StoppedAttempt{Owner: report.Owner, Metadata: report.Metadata, Ended: ended}
-	return attempt, strings.HasPrefix(report.Text, task.StoppedPrefix)
+	return attempt, task.IsStopError(report.Text)
 }
 
 // lastAttempt returns the past run whose attempt has started last, or nil.

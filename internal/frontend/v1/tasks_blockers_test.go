@@ -109,6 +109,11 @@ func TestBlockersAfterAStoppedAttempt(t *testing.T) {
 			h.lease("t", migration)
 			failAttempt(h.srv, "t", "{"+migration+"}")
 		}, "retrying"},
+		"an error that starts like that of a stop": {func(h *deadHost) {
+			h.lease("payroll", migration)
+			claim := h.srv.OK("POST", "/v1/tasks/t", "{"+migration+"}")
+			h.srv.OK("POST", "/v1/tasks/t/fail", fmt.Sprintf(`{"key":%q,"error":"stopped after 10 redirects"}`, claim["key"]))
+		}, "retrying"},
 		"no attempt can follow": {func(h *deadHost) {
 			h.lease("db", migration)
 			h.stopAttempt("t", migration+`,"at_most_once":true`)
