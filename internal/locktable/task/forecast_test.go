@@ -17,7 +17,7 @@ func TestForecast(t *testing.T) {
 		before func(*story)
 		want   task.Forecast
 	}{
-		"the run has succeeded": {func(s *story) { s.call(j, success, 0) }, task.Forecast{Attempts: 1}},
+		"the run has succeeded": {func(s *story) { s.call(j, success, 0) }, task.Forecast{Attempts: 1, Succeeded: true}},
 		"only another schedule has been claimed": {func(s *story) {
 			s.call(job{cron: weekdays, startWithin: time.Hour}, success, 0)
 		}, task.Forecast{Due: true, Attempts: 1}},
