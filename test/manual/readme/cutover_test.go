@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"sync"
 	"testing"
 
@@ -38,7 +39,9 @@ func TestReplacementsForAnExpiry(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	rows := expiryRow.FindAllStringSubmatch(string(page), -1)
+	_, section, _ := strings.Cut(string(page), "\n## Replace the old lock's expiry\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	rows := expiryRow.FindAllStringSubmatch(section, -1)
 	if len(rows) != len(expiryChecks) {
 		t.Fatalf("the table has %d calls, but there are %d checks", len(rows), len(expiryChecks))
 	}
