@@ -38,7 +38,8 @@ func runInBrowser(t *testing.T, pattern string, least int) {
 	t.Helper()
 	prereq.Tool(t, "node")
 	prereq.Tool(t, "python3") // for the jobs of a library
-	chromium := prereq.Tool(t, "chromium")
+	// The full browser spends over a second of CPU time on the window of each test.
+	chromium := prereq.Tool(t, "chromium-headless-shell")
 	if _, err := os.Stat("node_modules/playwright-core"); err != nil {
 		prereq.Missing(t, "playwright-core in test/clients/console (npm ci)")
 	}

@@ -161,7 +161,7 @@ export async function closeBrowser() {
  * @param {import("playwright-core").BrowserContextOptions & {expectedErrors?: RegExp, clock?: number}} [options]
  */
 export async function open(t, url, { expectedErrors, clock, ...options } = {}) {
-	browser ??= chromium.launch({ executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium", args: ["--no-sandbox"] });
+	browser ??= chromium.launch({ executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium-headless-shell", args: ["--no-sandbox"] });
 	const context = await (await browser).newContext({ locale: "en-GB", ignoreHTTPSErrors: true, ...options });
 	context.setDefaultTimeout(timeout);
 	const page = await context.newPage();
