@@ -1,7 +1,6 @@
 package v1
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -22,18 +21,19 @@ func (s *Frontend) markElection(lock *locktable.LockInfo) {
 // possibleElections lists the locks that the table takes for elections, and those in the sorted
 // campaigns. It reads no other lock.
 func possibleElections(table *locktable.Table, campaigns []string) lockSource {
-	byName := func(lock locktable.LockInfo, name string) int { return cmp.Compare(lock.Name, name) }
-
 	return func(prefix, after string, limit, perLock int) []locktable.LockInfo {
 		page := table.Campaigned(prefix, after, limit, perLock)
 
 		first, _ := slices.BinarySearch(campaigns, max(prefix, after+"\x00"))
+		i := 0 // the position of name in page
 		for _, name := range campaigns[first:] {
-			i, isListed := slices.BinarySearchFunc(page, name, byName)
+			for i < len(page) && page[i].Name < name {
+				i++
+			}
 			if i >= limit || !strings.HasPrefix(name, prefix) {
 				break
 			}
-			if !isListed {
+			if i == len(page) || page[i].Name != name {
 				page = slices.Insert(page, i, describeLock(table, name, perLock))
 			}
 		}
