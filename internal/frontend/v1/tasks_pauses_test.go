@@ -171,7 +171,10 @@ func TestResumeOfAJobThatIsBeingDeletedSaysSo(t *testing.T) {
 func TestRejectionsGiveTheNumberOfPauses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newJobWithPauses(t, `{"owner":"ann"}`, `{"owner":"bob"}`)
-		j.reject("trigger", "", "it has 2 pauses")
+		const want = `Task "t" cannot be triggered: it has 2 pauses, and a manual run can pass only one.`
+		if got := j.reject("trigger", ""); got != want {
+			t.Errorf("got  %s\nwant %s", got, want)
+		}
 
 		for i := range 30 {
 			j.control("pause", fmt.Sprintf(`,"reason":"build %d"`, i))
