@@ -7,8 +7,8 @@ type Restrictions struct {
 	Exhausted    bool // it is a rate limit with too few permits left for its first waiter
 }
 
-// Restrictions returns those of the named lock. Unlike Lock, it costs nothing for the waiters below a
-// subtree lock.
+// Restrictions returns the restrictions of the named lock. Unlike Lock, it costs nothing for the
+// waiters below a subtree lock.
 func (t *Table) Restrictions(name string) Restrictions {
 	lock := t.grants.Lock(name)
 	if lock == nil {

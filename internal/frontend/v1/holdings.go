@@ -148,8 +148,8 @@ type holdingScan struct {
 }
 
 // scanHoldings scans the tasks or the locks that the caller may read, after a position. It blocks the
-// lock table for ownersStep steps at a time, plus those of one lock. It reads this node's table, which
-// the caller must have brought up to date.
+// lock table for ownersStep steps at a time, plus the steps that finish a lock. It reads this node's
+// table, which the caller must have brought up to date.
 func (s *Frontend) scanHoldings(call *call, scan *holdingScan, after locktable.HoldingPosition) error {
 	permissions, _ := s.svc.Permissions(call.Caller()) // a rejected caller has none
 	for _, span := range permissions.Spans(scan.filter.Prefix) {

@@ -65,7 +65,8 @@ func (s *Frontend) findBlockers(call *call, rows []taskRow) error {
 	return nil
 }
 
-// checkNamesakes reads the lock of each row's name, in turns. Whoever may read a task may read that lock.
+// checkNamesakes reads the lock of each row's name, in turns. A caller that may read a task may
+// read that lock too.
 func (s *Frontend) checkNamesakes(rows []*taskRow) error {
 	for len(rows) > 0 {
 		if err := s.readTurn(func(table *locktable.Table) {
@@ -107,8 +108,8 @@ func (r *taskRow) checkNamesake(table *locktable.Table) (steps int) {
 // claimant is what a lease must have in common with a stopped attempt.
 type claimant struct{ owner, metadata string }
 
-// findLeasesByMetadata searches at most maxSearched locks and leases, once for all rows, for those of
-// the stopped attempts.
+// findLeasesByMetadata searches at most maxSearched locks and leases, once for all rows, for the
+// leases of the stopped attempts.
 func (s *Frontend) findLeasesByMetadata(call *call, rows []*taskRow) error {
 	rowsOf := map[claimant][]*taskRow{}
 	for _, row := range rows {
