@@ -13,6 +13,7 @@ import io.github.doubledutch.ddtest.TestServer;
 import io.github.doubledutch.shedlock.DoubleDutchLockProvider;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.Map;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.LockProvider;
 import org.assertj.core.api.ThrowableAssert.ThrowingCallable;
@@ -22,11 +23,20 @@ import org.junit.jupiter.api.Test;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.autoconfigure.ImportAutoConfiguration;
 import org.springframework.boot.test.context.SpringBootTest;
+import org.springframework.boot.test.util.TestPropertyValues;
+import org.springframework.context.ApplicationContextInitializer;
+import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
+import org.springframework.core.Ordered;
+import org.springframework.core.annotation.Order;
+import org.springframework.core.env.MapPropertySource;
 import org.springframework.test.annotation.DirtiesContext;
 import org.springframework.test.context.ActiveProfiles;
+import org.springframework.test.context.ContextConfiguration;
 import org.springframework.test.context.DynamicPropertyRegistry;
 import org.springframework.test.context.DynamicPropertySource;
+import org.springframework.test.context.TestPropertySource;
+import org.springframework.test.context.junit.jupiter.SpringJUnitConfig;
 
 /** Runs tests without {@code @AutoConfigureDoubleDutch}, beside a server that stands for the real cluster. */
 @ActiveProfiles("production")
@@ -94,6 +104,50 @@ class NoServerByDefaultTest {
 		}
 	}
 
+	/** Adds the real cluster as a library for a configuration server or a secret store does. */
+	static class RemoteConfiguration implements ApplicationContextInitializer<ConfigurableApplicationContext> {
+		@Override
+		public void initialize(ConfigurableApplicationContext context) {
+			context.getEnvironment().getPropertySources()
+					.addFirst(new MapPropertySource("remote", Map.of("doubledutch.client.servers", PRODUCTION.url())));
+		}
+	}
+
+	/** Runs before the context customizers, as an {@code EnvironmentPostProcessor} does. */
+	@Order(Ordered.HIGHEST_PRECEDENCE)
+	static class EarlyRemoteConfiguration extends RemoteConfiguration {}
+
+	@Nested
+	@SpringBootTest(classes = Application.class)
+	@ContextConfiguration(initializers = RemoteConfiguration.class)
+	class ServerInTheFirstSource {
+		@Test
+		void isNotReached(@Autowired DoubleDutch dd) {
+			assertOffline(() -> dd.tryLock("shop/printer"));
+		}
+	}
+
+	@Nested
+	@SpringBootTest(classes = Application.class)
+	@ContextConfiguration(initializers = EarlyRemoteConfiguration.class)
+	class ServerInAnEarlyFirstSource {
+		@Test
+		void isNotReached(@Autowired DoubleDutch dd) {
+			assertOffline(() -> dd.tryLock("shop/printer"));
+		}
+	}
+
+	@Nested
+	@SpringBootTest(classes = Application.class, properties = "doubledutch.client.servers=${production.url}/other")
+	@ContextConfiguration(initializers = EarlyRemoteConfiguration.class)
+	class ServerThatOverridesTheTestsOwn {
+		@Test
+		void isNotReached(@Autowired DoubleDutch dd) {
+			assertThatThrownBy(() -> dd.tryLock("shop/printer"))
+					.isInstanceOf(UnavailableException.class).hasMessageContaining("overrides this test's");
+		}
+	}
+
 	/** Stands for the client's fallback to DOUBLEDUTCH_SERVER, which a test cannot set. */
 	static class Fallback {
 		@Bean
@@ -111,9 +165,7 @@ class NoServerByDefaultTest {
 		}
 	}
 
-	@Nested
-	@SpringBootTest(classes = Application.class, properties = "doubledutch.client.servers=${production.url}")
-	class ServerThatTheTestNames {
+	abstract static class Reached {
 		@Test
 		void isReached(@Autowired DoubleDutch dd) {
 			try (Lease _ = dd.lock("shop/named")) {
@@ -121,4 +173,34 @@ class NoServerByDefaultTest {
 			}
 		}
 	}
+
+	@Nested
+	@SpringBootTest(classes = Application.class, properties = "doubledutch.client.servers=${production.url}")
+	class ServerThatTheTestNames extends Reached {}
+
+	@Nested
+	@SpringBootTest(classes = Application.class, args = "--doubledutch.client.servers=${production.url}")
+	class ServerInTheTestsArguments extends Reached {}
+
+	@Nested
+	@SpringBootTest(classes = Application.class)
+	@TestPropertySource("/application-production.properties")
+	class ServerInTheTestsFile extends Reached {}
+
+	@Nested
+	@SpringJUnitConfig(Application.class)
+	@TestPropertySource("/application-production.properties")
+	class ServerInThePlainSpringTestsFile extends Reached {}
+
+	static class TestValues implements ApplicationContextInitializer<ConfigurableApplicationContext> {
+		@Override
+		public void initialize(ConfigurableApplicationContext context) {
+			TestPropertyValues.of("doubledutch.client.servers=" + PRODUCTION.url()).applyTo(context);
+		}
+	}
+
+	@Nested
+	@SpringBootTest(classes = Application.class)
+	@ContextConfiguration(initializers = TestValues.class)
+	class ServerInTestPropertyValues extends Reached {}
 }
