@@ -84,7 +84,12 @@ func TestSpringLosesNoUpdateToALockInAListener(t *testing.T) {
 
 func TestSpringAnnotationRejectsOpenInView(t *testing.T) {
 	argv := compileWithStarter(t, stacks["spring jpa"].assemble(t), "OpenInViewTests", springJarsWithJPA)
-	if got := runSpringTests(t, argv, 3); got != "1" {
-		t.Errorf("got the writes %q, want one from the application without open-in-view", got)
+	if got := runSpringTests(t, argv, 5); got != "1 2 3" {
+		t.Errorf("got the writes %q, want one from each of the three calls without open-in-view", got)
 	}
+}
+
+func TestSpringAnnotationRejectsAsynchronousResponses(t *testing.T) {
+	argv := compileWithStarter(t, stacks["spring jpa"].assemble(t), "ResponseTypeTests", springJars)
+	runSpringTests(t, argv, 7)
 }

@@ -30,6 +30,12 @@ final class LockInterceptor implements MethodInterceptor {
 			}
 		}
 
+		if (OpenInView.isActive()) {
+			throw new IllegalStateException("cannot lock \"" + name + "\" with @WithLock: this thread has an open"
+					+ " EntityManager, so the method would get the entities from before the lock, and lose updates;"
+					+ " exclude this request from the OpenEntityManagerInViewFilter or interceptor");
+		}
+
 		try (Lease lease = client.get().request(name).waitAtMost(method.maxWait()).lock()) {
 			return CurrentLock.proceed(call, lease);
 		}

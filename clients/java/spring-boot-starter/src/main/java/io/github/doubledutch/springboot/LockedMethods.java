@@ -5,11 +5,9 @@ import java.lang.reflect.Proxy;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
-import org.springframework.aop.framework.autoproxy.AbstractAdvisorAutoProxyCreator;
 import org.springframework.aop.support.AopUtils;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.config.BeanPostProcessor;
-import org.springframework.beans.factory.support.AbstractBeanFactory;
 import org.springframework.core.MethodClassKey;
 import org.springframework.core.MethodIntrospector;
 import org.springframework.core.PriorityOrdered;
@@ -27,7 +25,7 @@ final class LockedMethods implements BeanPostProcessor, PriorityOrdered {
 
 	private final BeanFactory beans;
 	private final Environment environment;
-	private final Set<Class<?>> checkedClasses = ConcurrentHashMap.newKeySet();
+	private final Map<Class<?>, Set<Method>> checked = new ConcurrentHashMap<>();
 	private final Map<MethodClassKey, LockedMethod> called = new ConcurrentHashMap<>();
 
 	LockedMethods(BeanFactory beans, Environment environment) {
@@ -37,7 +35,12 @@ final class LockedMethods implements BeanPostProcessor, PriorityOrdered {
 
 	@Override
 	public Object postProcessBeforeInitialization(Object bean, String beanName) {
-		check(bean.getClass());
+		for (Method method : check(bean.getClass())) {
+			if (LifecycleCallbacks.isCallback(method, bean, beanName, beans)) {
+				throw unusable(method, "it is a lifecycle callback (an init or destroy method) of the bean " + beanName
+						+ ", which Spring does not intercept; let the callback call a locked method of another bean");
+			}
+		}
 		return bean;
 	}
 
@@ -48,12 +51,13 @@ final class LockedMethods implements BeanPostProcessor, PriorityOrdered {
 		return bean;
 	}
 
-	private void check(Class<?> type) {
-		if (checkedClasses.contains(type)) return;
-
-		MethodIntrospector.selectMethods(type, this::parse);
-		rejectHiddenAnnotations(type);
-		checkedClasses.add(type);
+	/** Checks a class once, and returns its annotated methods. */
+	private Set<Method> check(Class<?> type) {
+		return checked.computeIfAbsent(type, _ -> {
+			Set<Method> methods = Set.copyOf(MethodIntrospector.selectMethods(type, this::parse).keySet());
+			rejectHiddenAnnotations(type);
+			return methods;
+		});
 	}
 
 	/** Spring misses an interface's annotation if the method comes from a superclass without that interface. */
@@ -85,7 +89,6 @@ final class LockedMethods implements BeanPostProcessor, PriorityOrdered {
 		if (annotation == null) return null;
 
 		try {
-			rejectEarlyBean();
 			rejectOpenInView();
 			return LockedMethod.of(method, annotation, environment);
 		} catch (IllegalArgumentException e) {
@@ -94,17 +97,8 @@ final class LockedMethods implements BeanPostProcessor, PriorityOrdered {
 	}
 
 	/** It has no cause, because Spring Boot reports the root cause, which must name the method. */
-	private static IllegalStateException unusable(Method method, String reason) {
+	static IllegalStateException unusable(Method method, String reason) {
 		return new IllegalStateException("cannot use @WithLock on " + method + ": " + reason);
-	}
-
-	/** A bean that a post-processor needs may be created before the auto-proxy creator is in place. */
-	private void rejectEarlyBean() {
-		if (beans instanceof AbstractBeanFactory factory
-				&& factory.getBeanPostProcessors().stream().noneMatch(AbstractAdvisorAutoProxyCreator.class::isInstance)) {
-			throw new IllegalArgumentException("a BeanPostProcessor needs its bean before Spring can create a proxy;"
-					+ " inject it there with @Lazy");
-		}
 	}
 
 	/**

@@ -17,10 +17,18 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.Arguments;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.MethodSource;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.aop.framework.Advised;
+import org.springframework.beans.factory.DisposableBean;
 import org.springframework.beans.factory.FactoryBean;
 import org.springframework.beans.factory.InitializingBean;
+import org.springframework.beans.factory.config.BeanFactoryPostProcessor;
 import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Lazy;
+import org.springframework.context.annotation.Scope;
 import org.springframework.core.Ordered;
+import org.springframework.core.PriorityOrdered;
 import org.springframework.mock.env.MockEnvironment;
 import org.springframework.scheduling.annotation.Async;
 
@@ -33,9 +41,9 @@ class LockedMethodTest {
 	static class Future { @Async @WithLock(name = "a") CompletableFuture<String> run() { return null; } }
 	static class Publisher { @WithLock(name = "a") Flow.Publisher<String> run() { return null; } }
 	static class Deferred { @WithLock(name = "a") Callable<String> run() { return null; } }
+	static class Streaming { @WithLock(name = "a") Stream<String> run() { return null; } }
 	static class AtStart { @PostConstruct @WithLock(name = "a") void run() {} }
 	static class AtEnd { @PreDestroy @WithLock(name = "a") void run() {} }
-	static class Initializing implements InitializingBean { @WithLock(name = "a") public void afterPropertiesSet() {} }
 	interface Locked { @WithLock(name = "a") void run(); }
 	static class Unlocked { public void run() {} }
 	static class InheritsUnlocked extends Unlocked implements Locked {}
@@ -61,6 +69,7 @@ class LockedMethodTest {
 				arguments(Future.class, "before its work has ended"),
 				arguments(Publisher.class, "before its work has ended"),
 				arguments(Deferred.class, "before its work has ended"),
+				arguments(Streaming.class, "before its work has ended"),
 				arguments(AtStart.class, "lifecycle callback"),
 				arguments(AtEnd.class, "lifecycle callback"),
 				arguments(InheritsUnlocked.class, "override it"),
@@ -85,13 +94,53 @@ class LockedMethodTest {
 				.hasMessageContainingAll("cannot use @WithLock on", ".run(", cause));
 	}
 
-	@Test
-	void afterPropertiesSetFailsTheStart() {
-		runner("http://unused.invalid").withBean(Initializing.class).run(context -> assertThat(context).getFailure()
-				.rootCause().hasMessageContainingAll(".afterPropertiesSet(", "lifecycle callback"));
+	static class Service { @WithLock(name = "a") void run() {} }
+	static class Ledger { @WithLock(name = "a") public void close() {} }
+
+	static class Initializing implements InitializingBean { @WithLock(name = "a") public void afterPropertiesSet() {} }
+	static class Disposable implements DisposableBean { @WithLock(name = "a") public void destroy() {} }
+	static class Closeable extends Ledger implements AutoCloseable {}
+	static class InitMethod { @Bean(initMethod = "run") Service service() { return new Service(); } }
+	static class DestroyMethod { @Bean(destroyMethod = "run") Service service() { return new Service(); } }
+	static class InferredDestroyMethod { @Bean Object ledger() { return new Ledger(); } }
+	static class SecondBeanOfAClass {
+		@Bean Service first() { return new Service(); }
+		@Bean(initMethod = "run") Service second(Service first) { return new Service(); }
 	}
 
-	static class Service { @WithLock(name = "a") void run() {} }
+	static Stream<Arguments> callbacks() {
+		return Stream.of(
+				arguments(Initializing.class, ".afterPropertiesSet("),
+				arguments(Disposable.class, ".destroy("),
+				arguments(Closeable.class, ".close("),
+				arguments(InitMethod.class, ".run("),
+				arguments(DestroyMethod.class, ".run("),
+				arguments(InferredDestroyMethod.class, ".close("),
+				arguments(SecondBeanOfAClass.class, ".run("));
+	}
+
+	@ParameterizedTest
+	@MethodSource("callbacks")
+	void initOrDestroyMethodFailsTheStart(Class<?> bean, String method) {
+		runner("http://unused.invalid").withBean(bean).run(context -> assertThat(context).getFailure().rootCause()
+				.hasMessageContainingAll("cannot use @WithLock on", method, "lifecycle callback"));
+	}
+
+	static class NoDestroyMethod { @Bean(destroyMethod = "") Ledger ledger() { return new Ledger(); } }
+	static class NeverDestroyed {
+		@Bean @Scope("prototype") Ledger ledger() { return new Ledger(); }
+		@Bean String user(Ledger ledger) { return ""; }
+	}
+	static class Overloaded implements AutoCloseable {
+		public void close() {}
+		@WithLock(name = "a") public void close(long id) {}
+	}
+
+	@ParameterizedTest
+	@ValueSource(classes = {Ledger.class, NoDestroyMethod.class, NeverDestroyed.class, Overloaded.class})
+	void closeThatSpringDoesNotCallIsAccepted(Class<?> bean) {
+		runner("http://unused.invalid").withBean(bean).run(context -> assertThat(context).hasNotFailed());
+	}
 
 	record EarlyProcessor(Service service) implements BeanPostProcessor, Ordered {
 		@Override
@@ -100,10 +149,45 @@ class LockedMethodTest {
 		}
 	}
 
-	@Test
-	void beanThatIsTooEarlyForAProxyFailsTheStart() {
-		runner("http://unused.invalid").withBean(Service.class).withBean(EarlyProcessor.class)
+	record PriorityProcessor(Service service) implements BeanPostProcessor, PriorityOrdered {
+		@Override
+		public int getOrder() {
+			return 0;
+		}
+	}
+
+	static class WithPriority {
+		@Bean
+		static PriorityProcessor processor(Service service) {
+			return new PriorityProcessor(service);
+		}
+	}
+
+	static class WithFactoryProcessor {
+		@Bean
+		static BeanFactoryPostProcessor processor(Service service) {
+			return _ -> {};
+		}
+	}
+
+	@ParameterizedTest
+	@ValueSource(classes = {EarlyProcessor.class, WithPriority.class, WithFactoryProcessor.class})
+	void beanThatIsTooEarlyForAProxyFailsTheStart(Class<?> processor) {
+		runner("http://unused.invalid").withBean(Service.class).withBean(processor)
 				.run(context -> assertThat(context).getFailure().rootCause().hasMessageContainingAll(".run(", "@Lazy"));
+	}
+
+	static class WithLazyInjection {
+		@Bean
+		static PriorityProcessor processor(@Lazy Service service) {
+			return new PriorityProcessor(service);
+		}
+	}
+
+	@Test
+	void lazyInjectionGivesAnEarlyBeanItsProxy() {
+		runner("http://unused.invalid").withBean(Service.class).withBean(WithLazyInjection.class)
+				.run(context -> assertThat(context.getBean(Service.class)).isInstanceOf(Advised.class));
 	}
 
 	/** Spring Data creates its repositories in this way. */
