@@ -128,3 +128,23 @@ func TestRetiredElectionsAreEvictedBeforeAnyOther(t *testing.T) {
 		}
 	})
 }
+
+func TestOldestElectionIsEvictedWhateverItsVacanciesBeforeAGap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := NewRecorder(time.Now)
+		for range manyShortTerms {
+			applyCampaigns(r, "repaired", 0)
+		}
+		time.Sleep(campaignMemory)
+		applyCampaigns(r, "repaired", 0)
+
+		time.Sleep(time.Second)
+		for i := range maxCampaigns {
+			applyCampaigns(r, fmt.Sprint("tenant-", i), 0)
+		}
+
+		if r.Incidents("repaired").Campaigned {
+			t.Error("a newer election was evicted instead")
+		}
+	})
+}

@@ -277,6 +277,23 @@ func TestAnyHolderOfASemaphoreCanMakeRoom(t *testing.T) {
 	s.wantBlocked("a", `alice is blocked by "b", which is held by bob; 2 waiting`)
 }
 
+// A writer needs all readers to leave, so one that waits for nothing is no way out.
+func TestIdleReaderCannotMakeRoom(t *testing.T) {
+	s := newScene(t)
+	s.limit(&command.PutLimit{Name: "b", Slots: 2})
+	alice := s.client("alice").share("a")
+	s.client("reader").share("a")
+	s.client("bob").hold("b").wait("a")
+	carol := s.client("carol").hold("b")
+	alice.wait("b")
+
+	s.limit(&command.PutLimit{Name: "b", Slots: 1})
+	carol.die()
+	s.pass(3 * time.Minute)
+
+	s.want("b", "long_hold", `alice waits for "b", which is held by bob.`, deadlockAdvice)
+}
+
 // countingTable counts the reads of each lock that take time linear in the waiters below it.
 type countingTable struct {
 	*locktable.Table

@@ -55,6 +55,18 @@ func TestBlockedQueueNamesItsCause(t *testing.T) {
 	}
 }
 
+func TestRateLimitIsExhaustedIfTooFewPermitsAreLeftForItsFirstWaiter(t *testing.T) {
+	s := newScene(t)
+	s.limit(&command.PutLimit{Name: "api", Slots: 2, Per: int64(time.Hour)})
+	s.hold(&command.Acquire{Name: "api"})
+	s.wait(&command.Acquire{Name: "api", Take: 2, Session: s.client("alice").hold("a").id})
+	s.wait(&command.Acquire{Name: "api"})
+	s.client("dave").wait("a")
+	s.pass(time.Minute)
+
+	s.wantBlocked("a", `alice is blocked by "api", which is an exhausted rate limit; 1 waiting`)
+}
+
 func TestQueueIsBlockedOnlyIfAWaiterCouldProceed(t *testing.T) {
 	pool := multiLock("", "customer", "vendor")
 	pool.Needed = 1

@@ -68,6 +68,19 @@ func TestKilledLeadersAreNoHandovers(t *testing.T) {
 	}
 }
 
+// Each successor has the timing of a handover, but only those of killed leaders count.
+func TestShortTermsThatEndInDifferentWays(t *testing.T) {
+	r := newRelay(t)
+	r.passOn(40*time.Second, time.Second, "pod-0")
+	for i := range manyShortTerms {
+		r.kill(10*time.Second, fmt.Sprint("successor-", i))
+		r.want("shard", "")
+		r.passOn(4*time.Second, time.Second, fmt.Sprint("pod-", i+1))
+	}
+
+	r.want("shard", "short_terms", "the last 11 terms lasted at most 40s", "belonged to successor-4.")
+}
+
 // Each step of a rolling deployment moves the shard, and its replicas notice that a moment apart.
 func TestRebalancedShardIsNoFailure(t *testing.T) {
 	r := newRelay(t)
