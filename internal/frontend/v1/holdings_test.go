@@ -122,6 +122,24 @@ func TestHoldingsAreNeitherSkippedNorRepeatedWhenALockChangesBetweenPages(t *tes
 	})
 }
 
+func TestHoldingsEstimateEachWaitByItsPosition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		for i := 1; i <= 5; i++ {
+			srv.Hold("db", i, `"owner":"earlier"`)
+			time.Sleep(10 * time.Second)
+			srv.OK("DELETE", "/v1/locks/db", "", "Lock-Key", key(i))
+		}
+		srv.Acquire("db")
+		queueUp(srv, "/v1/locks/db", `"owner":"web-1"`)
+		queueUp(srv, "/v1/locks/db", `"owner":"web-1"`)
+
+		rows := parts(t, srv.OK("GET", "/v1/holdings?owner=web-1", ""), "holdings")
+		wantFields(t, part(t, rows[0], "waiter"), "expected_wait=10")
+		wantFields(t, part(t, rows[1], "waiter"), "expected_wait=20")
+	})
+}
+
 func TestOwnerIsFoundBehindThousandsOfOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv := servertest.Start(t)
@@ -169,10 +187,11 @@ func TestHoldingsHideAnUnreadableSubtreeLock(t *testing.T) {
 		srv.AddToken("web", "lock:site/web/*")
 		srv.OK("POST", "/v1/locks/site%2F", `{"owner":"secretive","tree":true}`, bearer("admin")...)
 		queueUp(srv, "/v1/locks/site%2Fweb%2F1", `"owner":"host"`, bearer("web")...)
+		queueUp(srv, "/v1/locks/site%2Fweb%2F2", `"owner":"host"`, bearer("web")...)
 
 		for who, isShown := range map[string]bool{"admin": true, "web": false} {
 			body := srv.Get("/v1/holdings?owner=host", bearer(who)...).Body
-			if !strings.Contains(body, "blocked_by") || strings.Contains(body, "secretive") != isShown {
+			if strings.Count(body, "blocked_by") != 2 || strings.Contains(body, "secretive") != isShown {
 				t.Errorf("%s gets %s", who, body)
 			}
 		}

@@ -90,6 +90,26 @@ func TestBlockersAfterAStoppedAttempt(t *testing.T) {
 			h.lease("db", migration+`,"slots":2`)
 			h.stopAttempt("t", migration)
 		}, "blocked db?"},
+		"one lease with both the name and the metadata": {func(h *deadHost) {
+			h.lease("t", migration)
+			h.stopAttempt("t", migration)
+		}, "blocked t"},
+		"the second of two leases, because the first is renewed": {func(h *deadHost) {
+			lockKey := h.lease("t", `"owner":"host","slots":2`)
+			h.lease("t", `"owner":"host","slots":2`)
+			h.stopAttempt("t", migration)
+			h.srv.OK("POST", "/v1/locks/t/renew", `{"key":"`+lockKey+`"}`)
+		}, "blocked t"},
+		"a call cannot start either": {func(h *deadHost) {
+			h.lease("t", migration)
+			h.stopAttempt("t", yearly+migration)
+			h.srv.OK("POST", "/v1/tasks/t", `{`+yearly+migration+`,"cannot_start":"busy"}`)
+		}, "blocked t"},
+		"after a run that has succeeded": {func(h *deadHost) {
+			(&job{T: h.T, srv: h.srv}).succeed(`"revision":1`)
+			h.lease("db", migration)
+			h.stopAttempt("t", migration+`,"revision":2`)
+		}, "blocked db"},
 		"behind a thousand holders": {func(h *deadHost) {
 			holdShared(h.srv, "t", "reader", 1, 1001)
 			h.lease("t", `"owner":"host","mode":"shared"`)
@@ -171,6 +191,20 @@ func TestOneSearchGivesEachStoppedTaskItsOwnBlockers(t *testing.T) {
 	})
 }
 
+func TestTaskWithTooManyBlockersLeavesAnotherItsOwn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &deadHost{T: t, srv: servertest.Start(t)}
+		h.lease("z", migration)
+		h.stopAttempt("early", migration)
+		for name := range strings.FieldsSeq("a b c d e f g h i j k") {
+			h.lease(name, migration)
+		}
+		h.stopAttempt("late", migration)
+
+		h.wantBlockers("early", "blocked z")
+	})
+}
+
 func TestBlockersHaveOnlyReadableLocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &deadHost{T: t, srv: servertest.Start(t), headers: bearer("admin")}
@@ -202,6 +236,21 @@ func TestCallThatCannotStartIsBlockedByTheLockOfItsNameWhileThatIsBusy(t *testin
 
 		h.srv.OK("POST", "/v1/tasks/t", `{`+yearly+migration+`}`)
 		h.wantBlockers("t", "running")
+	})
+}
+
+// One turn reads the locks of 256 tasks.
+func TestSubtreeLockBlocksMoreTasksThanOneTurnReads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &deadHost{T: t, srv: servertest.Start(t)}
+		h.lease("jobs%2F", `"tree":true`)
+		for i := range 257 {
+			h.srv.OK("POST", fmt.Sprint("/v1/tasks/jobs%2F", i), `{`+yearly+`"cannot_start":"busy"}`)
+		}
+
+		if got := strings.Count(h.srv.Get("/v1/tasks?limit=1000").Body, `"blockers"`); got != 257 {
+			t.Errorf("%d tasks have blockers, want all 257", got)
+		}
 	})
 }
 

@@ -65,3 +65,18 @@ func TestOnlyTheFirstRetryOfAHealthyJobDelaysItsAlert(t *testing.T) {
 		})
 	}
 }
+
+// The manual run has the same start time as the run that has used up its attempts.
+func TestManualRunAfterAFinalFailureIsNoFirstRetry(t *testing.T) {
+	const oneAttempt = nightly + `,"max_attempts":1`
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t).at("11-04 02:30")
+		j.fail(oneAttempt)
+		j.control("trigger", "").claim(oneAttempt, "status=claimed manual=true")
+
+		j.wantFindings("task_failed")
+		if got := j.srv.Metric("task_first_retry", "t"); got != 0 {
+			t.Errorf("got %v series for a first retry, want 0", got)
+		}
+	})
+}

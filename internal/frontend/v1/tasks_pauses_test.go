@@ -70,6 +70,20 @@ func TestTaskListsPausesByTheirEndsAndHistoryByTheirStarts(t *testing.T) {
 	})
 }
 
+func TestFindingAndSkippedCallNameThePauseThatEndsLast(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJobWithPauses(t, `{"owner":"ann","reason":"corrupt"}`, `{"owner":"bob","reason":"deploy","duration":172800}`)
+		if texts, _ := j.findingTexts(); !strings.Contains(texts, `by ann: "corrupt". The pause has no end.`) {
+			t.Errorf("the findings say %q", texts)
+		}
+
+		call := j.at("11-05 02:30").srv.OK("POST", "/v1/tasks/t", "{"+nightly+"}")
+		if result := fmt.Sprint(call["result"]); !strings.HasSuffix(result, "falls into a pause: corrupt") {
+			t.Errorf("the call has the result %q", result)
+		}
+	})
+}
+
 func TestResumeThatLeavesTheJobPausedFailsAndSaysWhy(t *testing.T) {
 	const (
 		ann        = `{"owner":"ann","reason":"upgrade","duration":3600}`

@@ -139,6 +139,25 @@ func TestNothingCanBeSettledWhileItsRunIsClaimed(t *testing.T) {
 	})
 }
 
+func TestEarlierRunCanBeSettledWhileAnotherIsClaimed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		j.at("11-04 02:30").lose(nightlyAtMostOnce)
+		j.at("11-05 02:30").claim(nightlyAtMostOnce, "status=claimed")
+
+		j.settleAsConcluded("outcome=unknown scheduled=2126-11-04T02:30:00.000Z", "done")
+		wantFields(t, j.show(), "state=running to_settle=<nil>")
+	})
+}
+
+func TestBlockedJobStaysBlockedAfterATrigger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t).at("11-04 02:30")
+		j.giveUpReservation(nightly)
+		wantFields(t, j.at("11-04 03:00").control("trigger", "").show(), "state=blocked")
+	})
+}
+
 func TestRevisionKeepsTheOwnerOfItsAttemptAfterAnAbandonedReservation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newJob(t).at("11-04 02:30")
@@ -166,6 +185,18 @@ func TestStateOfAJobThatNoHostCalls(t *testing.T) {
 		j.at("11-08 02:30").succeed(lax)
 		j.control("pause", "")
 		wantFields(t, j.at("11-12 04:00").show(), "state=done")
+	})
+}
+
+func TestMissedRunOfTheScheduleBeforeAnEditCounts(t *testing.T) {
+	const edited = `"cron":"0 12 * * *","start_within":3600,"overdue_after":864000`
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		j.at("11-04 02:30").succeed(lax)
+		j.at("11-05 09:00").claim(edited, "status=done")
+
+		wantFields(t, j.at("11-05 12:30").pastRun(0), "outcome=missed scheduled=2126-11-05T02:30:00.000Z")
+		wantFields(t, j.show(), "state=missed")
 	})
 }
 
