@@ -50,6 +50,15 @@ func TestShowGivesTheFencingTokenOfTheRunToSettle(t *testing.T) {
 	}
 }
 
+func TestShowListsEveryPauseAndBlocker(t *testing.T) {
+	got := show(t, `"paused":{"by":"ann"},"other_pauses":[{"by":"bob"},{"by":"eve"}],"blockers":[{"name":"db"},{"name":"mail"}]`)
+	for _, want := range []string{"PAUSED by ann", "; and by bob", "; and by eve", `the lock "db"`, `the lock "mail"`} {
+		if !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func TestShowNamesTheZoneOfTheNextRun(t *testing.T) {
 	hostZone := time.Local
 	t.Cleanup(func() { time.Local = hostZone })
