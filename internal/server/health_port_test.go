@@ -1,8 +1,11 @@
 package server_test
 
 import (
+	"errors"
 	"io"
 	"net"
+	"os"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -73,23 +76,53 @@ func TestHealthPortClosesSilentConnections(t *testing.T) {
 	})
 }
 
-func TestOneAddressCannotFillTheHealthPort(t *testing.T) {
+// remoteHosts gives each connection the remote address that host has when it is accepted.
+type remoteHosts struct {
+	net.Listener
+	host *atomic.Uint32
+}
+
+func (l remoteHosts) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return connFromHost{conn, byte(l.host.Load())}, nil
+}
+
+type connFromHost struct {
+	net.Conn
+	host byte
+}
+
+func (c connFromHost) RemoteAddr() net.Addr {
+	return &net.TCPAddr{IP: net.IPv4(192, 0, 2, c.host), Port: 1}
+}
+
+func TestOneAddressCannotFillTheHealthPortButFourCan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		var host atomic.Uint32
 		srv := servertest.Start(t, withHealthPort, func(config *server.Config) {
 			listen := config.ListenFunc
 			config.ListenFunc = func(hostport string) (net.Listener, error) {
 				listener, err := listen(hostport)
-				return remoteListener{listener}, err
+				return remoteHosts{listener, &host}, err
 			}
 		})
-		for range 8 {
-			dialHealthPort(t, srv)
-		}
 
-		start := time.Now()
-		_, _ = io.Copy(io.Discard, dialHealthPort(t, srv))
-		if took := time.Since(start); took > 0 {
-			t.Errorf("the ninth connection of one address stayed open for %v", took)
+		for i, want := range []int{8, 8, 8, 8, 0} {
+			host.Store(uint32(1 + i))
+			open := 0
+			for range 9 {
+				conn := dialHealthPort(t, srv)
+				_ = conn.SetReadDeadline(time.Now().Add(time.Millisecond))
+				if _, err := conn.Read(make([]byte, 1)); errors.Is(err, os.ErrDeadlineExceeded) {
+					open++
+				}
+			}
+			if open != want {
+				t.Errorf("address %d has %d connections, want %d", 1+i, open, want)
+			}
 		}
 	})
 }

@@ -22,6 +22,11 @@ func TestWaiterLimitRejectsOnlyNewWaiters(t *testing.T) {
 		srv.OK("POST", "/v1/locks/semaphore", `{"slots":2}`)
 		srv.OK("POST", "/v1/tasks/running", "")
 
+		// A task that is not running has a waiter during its retry delay.
+		claim := srv.OK("POST", "/v1/tasks/delayed", `{"retry_delay":60}`)
+		srv.OK("POST", "/v1/tasks/delayed/fail", fmt.Sprintf(`{"key":%q}`, claim["key"]))
+		srv.OK("POST", "/v1/tasks/delayed", `{"wait":60,"poll":0.1,"key":"`+servertest.Key(3)+`"}`)
+
 		// One waiter is between two long polls while another fills the limit.
 		poll := `{"wait":60,"poll":0.1,"key":"` + servertest.Key(2) + `"}`
 		srv.Want(202, "*", "POST", "/v1/locks/held", poll)
@@ -39,14 +44,15 @@ func TestWaiterLimitRejectsOnlyNewWaiters(t *testing.T) {
 			{"/v1/locks/held", `{"wait":1}`},
 			{"/v1/locks", `{"wait":1,"names":["free","held"]}`},
 			{"/v1/tasks/running", `{"wait":1}`},
+			{"/v1/tasks/delayed", `{"wait":1}`},
 		} {
 			problem := srv.Problem(429, apierr.CodeTooManyWaiters, "POST", test.path, test.body)
 			if detail, _ := problem["detail"].(string); !strings.Contains(detail, "--max-waiters") {
 				t.Errorf("the error does not name the flag: %s", detail)
 			}
 		}
-		if got := srv.Metric("refusals_total", "too_many_waiters"); got != 3 {
-			t.Errorf("%v rejections were counted, want 3", got)
+		if got := srv.Metric("refusals_total", "too_many_waiters"); got != 4 {
+			t.Errorf("%v rejections were counted, want 4", got)
 		}
 
 		srv.Want(202, "*", "POST", "/v1/locks/held", poll)

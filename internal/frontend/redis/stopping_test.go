@@ -23,16 +23,15 @@ func (c *testClient) expectExpiryOfKey() {
 	c.expect("+OK", setNXCommand("a", "next")...)
 }
 
+const renewEachScript = `for _, key in ipairs(KEYS) do
+	if redis.call('get', key) == ARGV[1] then redis.call('pexpire', key, ARGV[2]) end end`
+
 // The holder's value no longer matches on any path, and nothing renews, replaces or deletes the key.
 func TestStoppingKeyLooksLikeAnotherProtocols(t *testing.T) {
-	const (
-		acquireOrRenew = `local value = redis.call('get', KEYS[1])
-			if value == ARGV[1] then redis.call('pexpire', KEYS[1], ARGV[2]) return true end
-			if not value then redis.call('set', KEYS[1], ARGV[1], 'PX', ARGV[2]) return true end
-			return false`
-		renewEach = `for _, key in ipairs(KEYS) do
-			if redis.call('get', key) == ARGV[1] then redis.call('pexpire', key, ARGV[2]) end end`
-	)
+	const acquireOrRenew = `local value = redis.call('get', KEYS[1])
+		if value == ARGV[1] then redis.call('pexpire', KEYS[1], ARGV[2]) return true end
+		if not value then redis.call('set', KEYS[1], ARGV[1], 'PX', ARGV[2]) return true end
+		return false`
 	for name, test := range map[string]struct {
 		command []string
 		want    string
@@ -48,7 +47,7 @@ func TestStoppingKeyLooksLikeAnotherProtocols(t *testing.T) {
 		"release script":   {[]string{"EVAL", releaseScript, "1", "a", "mine"}, ":0"},
 		"renewal script":   {[]string{"EVAL", renewScript, "1", "a", "mine", "90000"}, ":0"},
 		"acquire or renew": {[]string{"EVAL", acquireOrRenew, "1", "a", "mine", "90000"}, "$-1"},
-		"renew each key":   {[]string{"EVAL", renewEach, "1", "a", "mine", "90000"}, "$-1"},
+		"renew each key":   {[]string{"EVAL", renewEachScript, "1", "a", "mine", "90000"}, "$-1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withServer(t, func(_ *testing.T, s *testServer) {
@@ -57,6 +56,29 @@ func TestStoppingKeyLooksLikeAnotherProtocols(t *testing.T) {
 				s.stop("a")
 
 				c.expect(test.want, test.command...)
+				c.expectExpiryOfKey()
+			})
+		})
+	}
+}
+
+func TestStoppingKeyDoesNotKeepACommandFromTheNextKey(t *testing.T) {
+	for name, test := range map[string]struct {
+		command       []string
+		want, wantTTL string
+	}{
+		"FLUSHALL":       {[]string{"FLUSHALL"}, "+OK", ":-2"},
+		"renew each key": {[]string{"EVAL", renewEachScript, "2", "a", "b", "mine", "90000"}, "$-1", ":90"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withServer(t, func(_ *testing.T, s *testServer) {
+				c := s.connect()
+				c.expect("+OK", setNXCommand("a", "mine")...)
+				c.expect("+OK", setNXCommand("b", "mine")...)
+				s.stop("a")
+
+				c.expect(test.want, test.command...)
+				c.expect(test.wantTTL, "TTL", "b")
 				c.expectExpiryOfKey()
 			})
 		})
