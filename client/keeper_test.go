@@ -344,6 +344,33 @@ func TestOtherResultIsRetriedInHalfThePatience(t *testing.T) {
 	}
 }
 
+func TestShortestPatienceDecidesWhenLeasesAreRetried(t *testing.T) {
+	forbidden := problemResponse(403, "forbidden").body
+
+	inBubble(t, func(t *testing.T, b *fixture) {
+		c := b.client(WithMargin(0))
+		c.keeper.jitter = 1
+		b.lock(c, "long", TTL(30*time.Second))
+		time.Sleep(8 * time.Second)
+		b.lock(c, "short", TTL(3*time.Second)) // 1.97 s are left when it is due
+		sent := b.recordRenewals(func(req sentRenewals) fault {
+			if req.number == 0 {
+				return fault{response: &fakeResponse{200, map[string]any{"results": []any{forbidden, forbidden}}}}
+			}
+			return fault{}
+		})
+
+		time.Sleep(1600 * time.Millisecond)
+
+		if got, want := gapsBetween(sent()), []int64{1970 / 4 / 2}; !slices.Equal(got, want) {
+			t.Fatalf("the requests were %v ms apart, want %v", got, want)
+		}
+		if first, retry := sent()[0].locks, sent()[1].locks; len(first) != 2 || !slices.Equal(retry, []string{"short"}) {
+			t.Errorf("the requests had %v and %v, want both leases and then the short one", first, retry)
+		}
+	})
+}
+
 // Cancelling a request would close its connection.
 func TestHowLongARequestStaysOpen(t *testing.T) {
 	for ttl, want := range map[time.Duration]time.Duration{

@@ -3,6 +3,7 @@ package ddtest_test
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -79,6 +80,16 @@ func TestRenewalDoesNotEscapeItsFaultBehindAnother(t *testing.T) {
 	withThreeLeases(t, func(t *testing.T, s *ddtest.Server) {
 		s.Every(ddtest.Renew.Of("a/b")).Lose()
 		s.Every(ddtest.Renew.Of("t")).Refuse(429, "overloaded")
+
+		wantRenewed(t, s, "200 [{503} {200} {503}]", lockElement, sessionElement, taskElement)
+		wantRenewed(t, s, "429 []", lockElement, taskElement)
+	})
+}
+
+func TestFaultForTwoRenewalsSparesTheThird(t *testing.T) {
+	withThreeLeases(t, func(t *testing.T, s *ddtest.Server) {
+		lock, task := ddtest.Renew.Of("a/b"), ddtest.Renew.Of("t")
+		s.Next(func(r *http.Request) bool { return lock(r) || task(r) }).Refuse(429, "overloaded")
 
 		wantRenewed(t, s, "200 [{503} {200} {503}]", lockElement, sessionElement, taskElement)
 		wantRenewed(t, s, "429 []", lockElement, taskElement)
