@@ -464,6 +464,22 @@ class ProcessTest(LeadCase):
         """)
         self.assertEqual((output, self.server.paths()), ("True\nstopped\n", ["POST /v1/locks/leader", "DELETE /v1/locks/leader"]))
 
+    def test_exit_stops_every_term_that_has_outlasted_another(self) -> None:
+        output = self.output_of("""
+            has_begun = threading.Semaphore(0)
+
+            def work(lease, stop):
+                has_begun.release()
+                stop.wait()
+                os.write(1, b"stopped ")
+
+            jobs = [dd.lead(name, work, ttl=600) for name in ("a", "b", "c")]
+            for job in jobs:
+                has_begun.acquire()
+            jobs[0].stop()
+        """)
+        self.assertEqual((output.split(), len(self.releases())), (["stopped"] * 3, 3))
+
     def check_exit_stops(self, body: str, before: str = "") -> None:
         """Lets the main thread end while a function with this body is leading."""
         script = f"""
