@@ -175,6 +175,20 @@ describe("a function that returns after a request to stop", () => {
 		assert.deepEqual(reports, ["complete"]);
 	});
 
+	for (const order of [["claim", "argument"], ["argument", "claim"]] as const) {
+		it(`fails at a shutdown if it watches both signals, first that of the ${order[0]}`, async () => {
+			const { dd, world, reports } = new Setup();
+			const shutdown = new AbortController();
+			const work = (claim: Claim, signal: AbortSignal) => {
+				for (const source of order) AbortSignal.any([source === "claim" ? claim.signal : signal]);
+				shutdown.abort(new Error("deployment"));
+			};
+
+			await assert.rejects(world.run(dd.once("t", work, { signal: shutdown.signal })), /deployment/);
+			assert.deepEqual(reports, ["fail"]);
+		});
+	}
+
 	it("succeeds if it only declares the signal", async () => {
 		const { dd, world, reports } = new Setup();
 		const shutdown = new AbortController();

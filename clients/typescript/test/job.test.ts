@@ -414,6 +414,9 @@ describe("schedule", () => {
 	it("forgets an outage when the last job stops", async () => {
 		routes.due = unreachable;
 		const job = await world.run(dd.schedule("a", doNothing, HOURLY));
+		await world.run((await dd.schedule("b", doNothing, HOURLY)).stop());
+		await advance(60_000);
+		assertWarnings(/cannot run jobs/);
 		await job.stop();
 
 		routes.due = () => problem(403, "forbidden");
@@ -507,6 +510,8 @@ describe("schedule", () => {
 
 	it("rejects a name until its job is stopped", async () => {
 		const first = dd.schedule("a", doNothing, HOURLY);
+		await assert.rejects(dd.schedule("a", doNothing, HOURLY), /already running the job "a"/);
+		await (await dd.schedule("b", doNothing, HOURLY)).stop();
 		await assert.rejects(dd.schedule("a", doNothing, HOURLY), /already running the job "a"/);
 
 		await (await first).stop();
