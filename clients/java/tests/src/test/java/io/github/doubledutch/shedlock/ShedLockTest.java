@@ -16,6 +16,7 @@ import java.util.logging.Logger;
 import net.javacrumbs.shedlock.core.DefaultLockingTaskExecutor;
 import net.javacrumbs.shedlock.core.ExtensibleLockProvider;
 import net.javacrumbs.shedlock.core.LockConfiguration;
+import net.javacrumbs.shedlock.core.SimpleLock;
 import net.javacrumbs.shedlock.test.support.AbstractExtensibleLockProviderIntegrationTest;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
@@ -85,6 +86,17 @@ class ShedLockTest extends AbstractExtensibleLockProviderIntegrationTest {
 	}
 
 	@Test
+	void innerLeaseRemainsIfTheOuterLockIsUnlockedFirst() {
+		SimpleLock outer = getLockProvider().lock(configOf("unlocked first", Duration.ZERO)).orElseThrow();
+		SimpleLock inner = getLockProvider().lock(configOf("unlocked last", Duration.ZERO)).orElseThrow();
+
+		outer.unlock();
+
+		assertEquals("unlocked last", DoubleDutchLockProvider.lease().name());
+		inner.unlock();
+	}
+
+	@Test
 	void closingTheClientKeepsARunningJobLocked() {
 		DoubleDutch bean = DoubleDutch.connect(server.url());
 		run(bean, "running", Duration.ofMinutes(5), () -> {
@@ -112,7 +124,10 @@ class ShedLockTest extends AbstractExtensibleLockProviderIntegrationTest {
 	}
 
 	private static void run(DoubleDutch client, String name, Duration atLeast, Runnable job) {
-		LockConfiguration config = new LockConfiguration(Instant.now(), name, Duration.ofMinutes(10), atLeast);
-		new DefaultLockingTaskExecutor(new DoubleDutchLockProvider(client, "")).executeWithLock(job, config);
+		new DefaultLockingTaskExecutor(new DoubleDutchLockProvider(client, "")).executeWithLock(job, configOf(name, atLeast));
+	}
+
+	private static LockConfiguration configOf(String name, Duration atLeast) {
+		return new LockConfiguration(Instant.now(), name, Duration.ofMinutes(10), atLeast);
 	}
 }

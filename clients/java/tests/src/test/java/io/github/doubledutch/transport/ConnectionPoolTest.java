@@ -54,7 +54,7 @@ class ConnectionPoolTest {
 
 			@Override
 			public boolean isQuiet() {
-				return true;
+				return !name.startsWith("dead");
 			}
 
 			@Override
@@ -83,14 +83,26 @@ class ConnectionPoolTest {
 		assertEquals(0, timers.size());
 	}
 
+	@Test
+	void everyConnectionThatTheServerHasClosedIsSkipped() {
+		Connection usable = connection("usable");
+		pool.put(usable);
+		pool.put(connection("dead 1"));
+		pool.put(connection("dead 2"));
+
+		assertSame(usable, pool.take());
+		assertEquals(List.of("dead 2", "dead 1"), closed);
+	}
+
 	/** A timer would keep its thread, and the class loader of an undeployed application. */
 	@Test
 	void closedPoolKeepsNoConnectionAndNoTimer() {
-		pool.put(connection("idle"));
+		pool.put(connection("older"));
+		pool.put(connection("newer"));
 		pool.close();
 		pool.put(connection("returned later"));
 
-		assertEquals(List.of("idle", "returned later"), closed);
+		assertEquals(List.of("newer", "older", "returned later"), closed);
 		assertEquals(0, timers.size());
 	}
 }

@@ -24,7 +24,7 @@ class TcpStreamTest {
 	private static InetAddress connect(int port) throws IOException, InterruptedException {
 		// Each address gets 0.1 s, and without sharing the first would get an hour.
 		List<InetAddress> addresses = new ArrayList<>(Collections.nCopies(36_000, SECOND));
-		addresses.set(0, FIRST);
+		Collections.fill(addresses.subList(0, 2), FIRST);
 		double end = Clock.SYSTEM.now() + 3600;
 
 		BusyThreads busy = new ConnectionQueue(Clock.SYSTEM, Runnable::run, 1).busy;
@@ -36,14 +36,14 @@ class TcpStreamTest {
 	}
 
 	@Test
-	void secondAddressFollowsOneThatRefuses() throws Exception {
+	void nextAddressFollowsThoseThatRefuse() throws Exception {
 		try (ServerSocket second = new ServerSocket(0, 1, SECOND)) {
 			assertEquals(SECOND, connect(second.getLocalPort()));
 		}
 	}
 
 	@Test
-	void silentAddressLeavesTimeForTheSecond() throws Exception {
+	void silentAddressesLeaveTimeForTheNext() throws Exception {
 		List<SocketChannel> backlog = new ArrayList<>();
 		try (ServerSocket second = new ServerSocket(0, 1, SECOND);
 				ServerSocket first = new ServerSocket(second.getLocalPort(), 1, FIRST)) {
