@@ -123,6 +123,21 @@
     - {op: resume}
     - {op: job_status, want: {state: leading, has_error: true}}
 
+- name: expiry is a failure although the function then releases
+  idle: true
+  timed: true
+  expires: true
+  steps:
+    - {op: work, hold: true}
+    - {op: lead, name: $e, ttl: 4}
+    - {op: journal, lines: [a begin]}
+    - {op: fault, kind: no_leader, path: /renew}
+    - {op: journal, lines: [a begin, a stop]}
+    - {op: release, lease: a, want: lost}
+    - {op: rival, name: $e, wait: 60}
+    - {op: journal, finish: true, lines: [a begin, a stop, a end]}
+    - {op: job_status, want: {has_error: true}, says: [lost]}
+
 - name: return at the maximum holding time is a normal end
   idle: true
   timed: true
