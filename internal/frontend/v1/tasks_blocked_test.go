@@ -36,9 +36,9 @@ func TestBlockedRetryGivesItsReasonAndAsksOften(t *testing.T) {
 				j.at("11-04 02:30").lose(row.fields)
 				row.story(j, row.fields)
 
-				j.wantBlocked()
+				j.wantBlocked(true)
 				j.wantBetween(j.ask(row.fields, "due=true"), 3*time.Second, 5*time.Second)
-				j.reserve(row.fields).wantBlocked()
+				j.reserve(row.fields).wantBlocked(false) // a verdict on a claimed run would be rejected
 			})
 		})
 	}
@@ -60,13 +60,13 @@ func TestTaskDescribesItsAttemptAfterAReplicaHasGivenUpTheRetry(t *testing.T) {
 	})
 }
 
-func (j *job) wantBlocked() {
+func (j *job) wantBlocked(canSettle bool) {
 	j.Helper()
 	texts, advice := j.findingTexts()
 	if !strings.Contains(texts, lockIsHeld) || strings.Contains(texts, "is retrying") {
 		j.Errorf("the findings say %q", texts)
 	}
-	if !strings.Contains(advice, "doubledutch break") || !strings.Contains(advice, "task settle t done --token") ||
+	if !strings.Contains(advice, "doubledutch break") || strings.Contains(advice, "task settle t done --token") != canSettle ||
 		strings.Contains(advice, "task settle t retry") {
 		j.Errorf("the advice is %q", advice)
 	}
