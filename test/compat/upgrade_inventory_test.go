@@ -39,6 +39,8 @@ type report struct {
 	name  string
 	query func(*node) any
 	want  any
+	// isCurrent means that the current release gave want.
+	isCurrent bool
 }
 
 // extend creates one more copy of each of kindsOfState.
@@ -54,7 +56,11 @@ func (s *inventory) extend(via *node) {
 func (s *inventory) verify(nodes group) {
 	for _, n := range nodes {
 		for _, r := range s.reports {
-			if got := r.query(n); !includes(got, r.want) {
+			optional := transient
+			if r.isCurrent && n.running != current {
+				optional = slices.Concat(transient, addedFields)
+			}
+			if got := r.query(n); !includes(got, r.want, optional) {
 				s.t.Errorf("%v: %s has changed:\n got %v\nwant %v", n, r.name, got, r.want)
 			}
 		}
@@ -76,7 +82,7 @@ func (s *inventory) use(via *node) {
 }
 
 func (s *inventory) record(name string, query func(*node) any) {
-	s.reports = append(s.reports, report{name, query, query(s.reporter)})
+	s.reports = append(s.reports, report{name, query, query(s.reporter), s.reporter.running == current})
 }
 
 // watch records the responses to GET requests.
@@ -96,20 +102,24 @@ var timeDependent = strings.Fields(`since started ended last_success remembered_
 // These fields are estimates and advice, which also come and go with time.
 var transient = strings.Fields("attention expected_wait")
 
-// includes reports whether the JSON value got has all that want has. A release may add fields.
-func includes(got, want any) bool {
+// The previous release lacks these fields, at least in some responses, so a rollback may lose them.
+var addedFields = strings.Fields("state to_settle next_attempt last_success")
+
+// includes reports whether the JSON value got has all that want has, except for the optional fields. A
+// release may add fields.
+func includes(got, want any, optional []string) bool {
 	switch want := want.(type) {
 	case fields:
 		object, ok := got.(fields)
 		for name, value := range want {
 			_, exists := object[name]
 			changes := slices.Contains(timeDependent, name) || name == "duration" && want["outcome"] == "running"
-			ok = ok && (slices.Contains(transient, name) || exists && (changes || includes(object[name], value)))
+			ok = ok && (slices.Contains(optional, name) || exists && (changes || includes(object[name], value, optional)))
 		}
 		return ok
 	case []any:
 		array, ok := got.([]any)
-		return ok && slices.EqualFunc(array, want, includes)
+		return ok && slices.EqualFunc(array, want, func(got, want any) bool { return includes(got, want, optional) })
 	}
 	return got == want
 }
