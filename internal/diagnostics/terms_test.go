@@ -68,7 +68,7 @@ func TestKilledLeadersAreNoHandovers(t *testing.T) {
 	}
 }
 
-// Each successor has the timing of a handover, but only those of killed leaders count.
+// Each successor has the timing of a handover, but only the terms of killed leaders count.
 func TestShortTermsThatEndInDifferentWays(t *testing.T) {
 	r := newRelay(t)
 	r.passOn(40*time.Second, time.Second, "pod-0")

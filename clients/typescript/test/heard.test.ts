@@ -176,7 +176,7 @@ describe("a function that returns after a request to stop", () => {
 	});
 
 	for (const order of [["claim", "argument"], ["argument", "claim"]] as const) {
-		it(`fails at a shutdown if it watches both signals, first that of the ${order[0]}`, async () => {
+		it(`fails at a shutdown if it watches both signals, the ${order[0]}'s first`, async () => {
 			const { dd, world, reports } = new Setup();
 			const shutdown = new AbortController();
 			const work = (claim: Claim, signal: AbortSignal) => {
