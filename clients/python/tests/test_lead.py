@@ -247,6 +247,15 @@ class ThreadsTest(LeadCase):
             lease.release()
         self.assertTrue(was_told[0])
 
+    def test_expiry_is_a_failure_although_the_release_overtakes_the_keeper(self) -> None:
+        def work(lease: Lease, stop: threading.Event) -> None:
+            lease._validity._end = 0
+            lease.release()
+
+        with self.dd.lead("leader", work, ttl=TTL) as job:
+            eventually("the term ends", lambda: len(self.releases()) > 1)
+            self.assertIsInstance(job.last_error, LeaseLost)
+
     def test_slow_stop_is_logged_without_a_further_event(self) -> None:
         has_begun = threading.Event()
 
@@ -350,6 +359,18 @@ class AsyncioTest(LeadCase):
         self.assertEqual(
             (was_stop_set, self.logged()), ([True], ["the lock 'leader' is lost: An operator has broken it. (broken)"])
         )
+
+    def test_expiry_is_a_failure_although_the_release_overtakes_the_keeper(self) -> None:
+        async def work(lease: aio.Lease, stop: asyncio.Event) -> None:
+            lease._validity._end = 0
+            await lease.release()
+
+        async def main(dd: aio.Client) -> None:
+            async with await dd.lead("leader", work, ttl=TTL) as job:
+                await until(lambda: len(self.releases()) > 1)
+                self.assertIsInstance(job.last_error, LeaseLost)
+
+        self.run_with_client(main)
 
     def test_idle_leader_sleeps_until_each_reason_to_stop(self) -> None:
         reasons: dict[str, Callable[[Any, aio.Lease], Any]] = {

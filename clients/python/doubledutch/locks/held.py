@@ -48,6 +48,7 @@ class Expiring(Resource):
     _hint = ""  # appended to the error for use after release
     _confirmed = True  # false if no server confirmed the release
     _has_logged_loss = False
+    _was_valid_at_release = False
 
     def __init__(self, runner: Any, what: str, validity: Validity) -> None:
         self._runner = runner
@@ -61,8 +62,7 @@ class Expiring(Resource):
         self._renewal: Renewal | None = None  # None for a lock in a session, which is not renewed
         self._session: Expiring | None = None  # the session that holds this lock
         self._broken: Loss | None = None  # set if it is lost while its session lives on
-        # Wakes the job of `lead` at a release or a handover, by any thread. It may be called more than once.
-        self._on_release: Callable[[], None] = _do_nothing
+        self._on_release: Callable[[], None] = _do_nothing  # wakes the job of `lead`
 
     @property
     def lost(self) -> bool:
@@ -117,8 +117,13 @@ class Expiring(Resource):
 
     def _expiry(self) -> LeaseLost | None:
         """Returns the loss if it has expired for want of a renewal, and not just after its release."""
-        was_held = not self._is_released() or (self._renewal is not None and self._renewal.was_lost_while_held)
-        return self._loss() if was_held and self._validity.has_expired() else None
+        return self._loss() if not self._was_valid_at_release and self._validity.has_expired() else None
+
+    def _note_release(self) -> None:
+        """Called at a release or a handover, by any thread, and possibly more than once."""
+        if not self._validity.why_lost():
+            self._was_valid_at_release = True
+        self._on_release()
 
     def _log_loss(self) -> None:
         if not self._has_logged_loss:

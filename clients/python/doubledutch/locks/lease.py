@@ -105,7 +105,7 @@ class ThreadedHeld(Expiring):
         if defer_release(self, error) or not self._release_started.acquire(blocking=False):
             return self._confirmed
         try:
-            self._on_release()
+            self._note_release()
             self._confirmed = self._runner.run(release_flow(self, error))
             return self._confirmed
         except DoubleDutchError:
@@ -124,7 +124,7 @@ class ThreadedHeld(Expiring):
         """
         cleanup.unregister(self)  # first, because an exit takes an ended lease for one that is being released
         self._release_started.acquire(blocking=False)
-        self._on_release()
+        self._note_release()
         signals.end(self._mark)
         if self._registration is not None:
             self._registration.stop()

@@ -366,6 +366,24 @@ class LeadTest {
 		mayReturn.countDown();
 	}
 
+	@ParameterizedTest
+	@ValueSource(booleans = {true, false})
+	void expiryIsAFailureOnlyIfItPrecedesTheRelease(boolean expiresFirst) throws Exception {
+		Job job = dd.lead("e", "", (lease, _) -> {
+			if (expiresFirst) clock.jump(10); // the release overtakes the timer
+			try {
+				lease.close();
+			} finally {
+				clock.jump(10);
+			}
+		});
+
+		clock.advance(0, 1);
+
+		assertEquals(expiresFirst ? Job.State.FAILING : Job.State.STANDBY, job.state());
+		assertEquals(expiresFirst, job.lastError().orElse(null) instanceof LeaseLostException);
+	}
+
 	@Test
 	void rejectionAtTheStartFreesTheName() {
 		onCampaign = (_, _) -> FakeNetwork.problem(403, "forbidden", 0);
