@@ -30,3 +30,31 @@ func TestTaskReportIgnoresTheNodesClock(t *testing.T) {
 		}
 	})
 }
+
+// The cron host's clock is a second ahead, and its call reaches a leader that has just taken over.
+func TestEarlyClaimDuringAFailoverGetsTheNextRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := nodetest.OpenTrio(t)
+		_, leader := cluster.Leader()
+		next := cluster.Followers()[0]
+		srv := servertest.Start(t)
+		srv.UseBackend(next.Node)
+		defer srv.UseBackend(srv.Backend)
+
+		srv.OK("POST", "/v1/tasks/minutely", `{"every":60,"key":"`+key(1)+`"}`)
+		srv.OK("POST", "/v1/tasks/minutely/complete", `{"key":"`+key(1)+`"}`)
+		cluster.SetDistance(40 * time.Millisecond)
+		time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(58500 * time.Millisecond)))
+
+		transferred := make(chan error, 1)
+		go func() { transferred <- leader.Transfer(next.Store.Name()) }()
+		for !next.Leads() {
+			time.Sleep(time.Millisecond)
+		}
+
+		wantFields(t, srv.OK("POST", "/v1/tasks/minutely", `{"every":60,"key":"`+key(2)+`"}`), "status=claimed")
+		if err := <-transferred; err != nil {
+			t.Fatal(err)
+		}
+	})
+}
