@@ -178,7 +178,9 @@ func TestResumeOfAJobThatIsBeingDeletedSaysSo(t *testing.T) {
 		j := newJob(t)
 		j.at("11-04 02:30").claim(nightly, "status=claimed").control("pause", "")
 		j.srv.Want(202, "*", "DELETE", "/v1/tasks/t?token="+servertest.FencingToken(j.show()), "")
-		j.reject("resume", `{"owner":"ada"}`, "is being deleted")
+		if got := j.reject("resume", `{"owner":"ada"}`, "is being deleted"); strings.Contains(got, "attempt 1") {
+			t.Errorf("the error describes the latest attempt: %s", got)
+		}
 	})
 }
 

@@ -130,7 +130,7 @@ func TestInvalidStopChangesNothing(t *testing.T) {
 		} {
 			wantFields(t, j.srv.Want(400, "*", "POST", path, body).JSON(t), "field="+field)
 		}
-		j.srv.Problem(409, apierr.CodeTaskChanged, "POST", path, `{"token":2,"reason":"r","now":true}`)
+		j.reject("stop", `{"token":2,"reason":"r","now":true}`, "The task is running attempt 1 with fencing token 1.")
 		j.srv.Problem(404, apierr.CodeNoTask, "POST", "/v1/tasks/other/stop", `{"token":1,"reason":"r"}`)
 
 		j.complete()
