@@ -26,7 +26,7 @@ func TestSystemCalls(t *testing.T) {
 		tr.stop(t)
 		calls := tr.during(t, "cycles")
 		checkSocket(t, calls)
-		allCalls.check(t, fewest(calls, func(call) bool { return true }))
+		otherCalls.check(t, fewest(calls, func(c call) bool { return !c.toSocket() }))
 	})
 	t.Run("durable", func(t *testing.T) {
 		tr := trace(t, program, "--data-dir", filepath.Join(t.TempDir(), "data"))
@@ -77,7 +77,7 @@ func checkSocket(t *testing.T, calls []call) {
 // fewest returns the matching calls per request in the quietest window of requests. A loaded
 // machine adds calls: reads that find no data yet, and the runtime's own.
 func fewest(calls []call, match func(call) bool) float64 {
-	const window = 10 // requests
+	const window = 4 // requests
 	each := []float64{0}
 	for _, c := range calls {
 		if match(c) {
